@@ -26,13 +26,23 @@ const SHARED_BYTES_MIN: usize = 4096;
 /// The buffer that an idle connection keeps, as part of its fixed cost.
 const IDLE_BYTES_MAX: usize = 2048;
 
+/// A long output is a list of chunks of this size. One buffer that doubles would take up to three
+/// times the memory, and free none until half of it has been sent.
+const CHUNK_BYTES: usize = 64 * 1024;
+
+/// A chunk is full once a short value might no longer fit.
+const FULL_CHUNK_BYTES: usize = CHUNK_BYTES - 2 * SHORT_VALUE_BYTES_MAX;
+
 /// Encoded bytes, with values to be inserted between them.
 pub struct Output {
     budget: Arc<MemoryBudget>,
-    /// The first `written` bytes have been sent.
+    /// The encoded bytes are those of the full chunks, and then those of the buffer.
+    chunks: VecDeque<Vec<u8>>,
+    chunks_bytes: usize,
     buffer: Vec<u8>,
+    /// How many of the encoded bytes have been sent.
     written: usize,
-    /// How many bytes have been removed from the front of `buffer`.
+    /// How many sent bytes have been removed from their front.
     removed: u64,
     values: VecDeque<Insertion>,
     /// The total length of `values`, and of those among them that are charged on their own.
@@ -76,6 +86,8 @@ impl Output {
     pub fn new(budget: &Arc<MemoryBudget>) -> Output {
         Output {
             budget: Arc::clone(budget),
+            chunks: VecDeque::new(),
+            chunks_bytes: 0,
             buffer: Vec::new(),
             written: 0,
             removed: 0,
@@ -97,7 +109,7 @@ impl Output {
 
     /// The bytes to be sent. A value counts with its own length until all of it has been sent.
     pub fn unsent_bytes(&self) -> usize {
-        self.buffer.len() - self.written + self.values_bytes
+        self.chunks_bytes + self.buffer.len() - self.written + self.values_bytes
     }
 
     /// Where the unsent bytes lie among all that were ever encoded. Inserted values do not count,
@@ -116,7 +128,7 @@ impl Output {
         let capacity = self.buffer.capacity();
         let buffer_bytes = if capacity > IDLE_BYTES_MAX { capacity } else { self.buffer.len() };
         let insertions_bytes = self.values.capacity() * size_of::<Insertion>();
-        buffer_bytes + insertions_bytes + self.values_bytes - self.shared_bytes
+        self.chunks_bytes + buffer_bytes + insertions_bytes + self.values_bytes - self.shared_bytes
     }
 
     /// The memory of values that are charged once for all connections.
@@ -127,13 +139,17 @@ impl Output {
     /// Makes space for the short values among these replies, so that the buffer grows only once.
     pub fn reserve_for(&mut self, replies: &[Reply]) {
         let lengths = replies.iter().map(Reply::bytes).filter(|it| *it <= SHORT_VALUE_BYTES_MAX);
-        self.buffer.reserve(lengths.map(|length| length + "$512\r\n\r\n".len()).sum());
+        let bytes: usize = lengths.map(|length| length + "$512\r\n\r\n".len()).sum();
+        self.buffer.reserve(bytes.min(CHUNK_BYTES.saturating_sub(self.buffer.len())));
     }
 
     /// Appends an output of which nothing has been sent.
     pub fn append(&mut self, other: Output) {
         let end = self.end();
-        self.buffer.extend_from_slice(&other.buffer);
+        for chunk in other.chunks {
+            self.start_chunk(chunk);
+        }
+        self.buffer().extend_from_slice(&other.buffer);
         self.values.extend(other.values.into_iter().map(|it| Insertion { at: end + it.at, ..it }));
         self.values_bytes += other.values_bytes;
         self.shared_bytes += other.shared_bytes;
@@ -143,20 +159,29 @@ impl Output {
     pub fn copy_to(&mut self, out: &mut Vec<u8>, bytes_max: usize) {
         out.clear();
         out.reserve(self.unsent_bytes().min(bytes_max));
-        let copy = |bytes: &[u8], out: &mut Vec<u8>| {
-            let count = bytes.len().min(bytes_max.saturating_sub(out.len()));
-            out.extend_from_slice(&bytes[..count]);
-            count == bytes.len()
+        let mut chunks = self.chunks.iter().chain([&self.buffer]).map(Vec::as_slice);
+        let mut rest = &chunks.next().unwrap_or_default()[self.written..];
+        // Returns whether all of the next `count` encoded bytes have fitted.
+        let mut copy = |mut count: usize, out: &mut Vec<u8>| {
+            while count > 0 && out.len() < bytes_max {
+                if rest.is_empty() {
+                    rest = chunks.next().expect("the bytes have been encoded");
+                }
+                let (part, later) = rest.split_at(rest.len().min(count).min(bytes_max - out.len()));
+                out.extend_from_slice(part);
+                (rest, count) = (later, count - part.len());
+            }
+            count == 0
         };
         let mut start = self.written;
         for insertion in &mut self.values {
             let end = insertion.offset(self.removed);
-            if !copy(&self.buffer[start..end], out) || !insertion.value.copy_to(out, bytes_max) {
+            if !copy(end - start, out) || !insertion.value.copy_to(out, bytes_max) {
                 return;
             }
             start = end;
         }
-        copy(&self.buffer[start..], out);
+        copy(self.chunks_bytes + self.buffer.len() - start, out);
     }
 
     /// The first `sent` bytes from [`copy_to`](Self::copy_to) have been sent.
@@ -176,8 +201,14 @@ impl Output {
             self.values.pop_front();
         }
         self.written += sent;
+        while let Some(chunk) = self.chunks.pop_front_if(|chunk| chunk.len() <= self.written) {
+            self.chunks_bytes -= chunk.len();
+            self.written -= chunk.len();
+            self.removed += chunk.len() as u64;
+            self.chunks.shrink_to(4 * self.chunks.len());
+        }
         // Moving the rest only after half has been sent keeps the copying linear.
-        if self.written >= self.buffer.len() / 2 {
+        if self.chunks.is_empty() && self.written >= self.buffer.len() / 2 {
             self.buffer.drain(..self.written);
             self.removed += std::mem::take(&mut self.written) as u64;
             if self.buffer.is_empty() && self.buffer.capacity() > IDLE_BYTES_MAX {
@@ -189,12 +220,24 @@ impl Output {
     }
 
     fn end(&self) -> u64 {
-        self.removed + self.buffer.len() as u64
+        self.removed + (self.chunks_bytes + self.buffer.len()) as u64
+    }
+
+    #[cold]
+    fn start_chunk(&mut self, buffer: Vec<u8>) {
+        let full = std::mem::replace(&mut self.buffer, buffer);
+        self.chunks_bytes += full.len();
+        // The allocator would keep the unused capacity of a buffer that is merely shrunk.
+        let is_wasteful = full.capacity() > full.len() + CHUNK_BYTES / 8;
+        self.chunks.push_back(if is_wasteful { full.clone() } else { full });
     }
 }
 
 impl Sink for Output {
     fn buffer(&mut self) -> &mut Vec<u8> {
+        if self.buffer.len() >= FULL_CHUNK_BYTES {
+            self.start_chunk(Vec::with_capacity(CHUNK_BYTES));
+        }
         &mut self.buffer
     }
 
@@ -227,7 +270,10 @@ mod tests {
         let piece = text.boxed().prop_union(vec(any::<u8>(), 1..4).boxed());
         let value = (piece, prop_oneof![0..600_usize, 1000..5000_usize])
             .prop_map(|(piece, times)| Reply::Value(piece.repeat(times).into()));
-        prop_oneof![Just(Reply::Ok), value.clone(), vec(value, 0..4).prop_map(Reply::List)]
+        let item = |number: usize| Reply::Value(format!("{number:>400}").into_bytes().into());
+        let long =
+            (0..400_usize).prop_map(move |count| Reply::List((0..count).map(item).collect()));
+        prop_oneof![Just(Reply::Ok), value.clone(), vec(value, 0..4).prop_map(Reply::List), long]
     }
 
     #[test]
@@ -242,6 +288,17 @@ mod tests {
                 protocol.encode_into(&reply, &mut output);
                 assert_eq!(output.shared_bytes(), 2 << 20);
             }
+        }
+    }
+
+    #[test]
+    fn a_long_backlog_takes_little_more_memory_than_its_length() {
+        let mut output = Output::new(&MemoryBudget::unlimited());
+        for _ in 0..5000 {
+            Protocol::Resp2.encode_into(&Reply::Value(vec![b'x'; 500].into()), &mut output);
+            let capacity: usize =
+                output.chunks.iter().chain([&output.buffer]).map(Vec::capacity).sum();
+            assert!(capacity < output.unsent_bytes() / 8 * 9 + CHUNK_BYTES);
         }
     }
 

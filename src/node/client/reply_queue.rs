@@ -31,10 +31,6 @@ const IDLE_PLACES_MAX: usize = 16;
 /// The memory of a request apart from its arguments: its place, a short reply, the gateway's state.
 const PLACE_BYTES: usize = 256;
 
-/// A reply with this many items is measured first, because a buffer that doubles while the reply is
-/// encoded would need up to three times the memory.
-const MEASURED_ITEMS_MIN: usize = 4096;
-
 const INITIAL_READS: usize = 8;
 
 /// The window holds this much, if the replies are as long as the last one.
@@ -469,12 +465,7 @@ impl ReplyQueue {
             self.places_bytes -= bytes;
             let earlier_bytes = self.output.unsent_bytes();
             match response {
-                Response::Reply(reply) => {
-                    if reply.children().len() >= MEASURED_ITEMS_MIN {
-                        self.output.reserve_for(reply.children());
-                    }
-                    protocol.encode_into(&reply, &mut self.output);
-                }
+                Response::Reply(reply) => protocol.encode_into(&reply, &mut self.output),
                 Response::Pushes(pushes) => {
                     pushes.iter().for_each(|it| protocol.encode_push_into(it, &mut self.output));
                 }
