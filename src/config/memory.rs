@@ -7,7 +7,8 @@
 //! A share is a floor. Unless a pool decides the results of entries, it may also use memory that
 //! the others leave free. `node/services/memory/shares.rs` has that rule.
 //!
-//! A setting replaces its pool's share and lowers no other, so the sum can exceed the memory.
+//! A setting replaces its pool's share. It lowers only the default of the store, and not below a
+//! third of the memory, so the sum can exceed the memory.
 
 use super::limits::{
     CHANGE_BUFFER_BYTES_MAX, ENTRY_MEMORY_BYTES, ENTRY_MEMORY_BYTES_MIN, UNCOMMITTED_BYTES_MAX,
@@ -183,6 +184,9 @@ impl MemoryPlan {
         }
         plan.follow_limits(config);
         plan.follow_log_settings(config);
+        if config.limits.store_bytes == 0 {
+            plan.fit_store_beside_settings();
+        }
         let snapshot_bytes = plan.bytes(Pool::Snapshots);
         let unused_bytes = (memory_bytes - memory_bytes / 128).saturating_sub(plan.total_bytes());
         plan.set(Pool::Snapshots, snapshot_bytes + unused_bytes);
@@ -224,8 +228,7 @@ impl MemoryPlan {
         if store_bytes <= self.bytes(Pool::Store) {
             return;
         }
-        self.set(Pool::Store, store_bytes);
-        self.set(Pool::Reserve, store_reserve_bytes(store_bytes));
+        self.set_store(store_bytes);
         let weighted = TABLE.iter().filter(|row| matches!(row.2, Share::Weight(_)));
         let borrowers = weighted.map(|row| row.0).filter(|pool| *pool != Pool::Tombstones);
         let excess_bytes = self.total_bytes().saturating_sub(memory_bytes - MIB);
@@ -234,11 +237,22 @@ impl MemoryPlan {
         borrowers.for_each(|pool| self.set(pool, (self.bytes(pool) as f64 * kept) as u64));
     }
 
+    /// The store has more than its third only as far as the settings leave memory for that.
+    fn fit_store_beside_settings(&mut self) {
+        let excess_bytes = self.total_bytes().saturating_sub(self.memory_bytes);
+        let store_bytes = self.bytes(Pool::Store).saturating_sub(excess_bytes);
+        self.set_store(store_bytes.max(self.memory_bytes / 3));
+    }
+
+    fn set_store(&mut self, bytes: u64) {
+        self.set(Pool::Store, bytes);
+        self.set(Pool::Reserve, store_reserve_bytes(bytes));
+    }
+
     fn follow_limits(&mut self, config: &ServerConfig) {
         let set = &config.limits;
         if set.store_bytes > 0 {
-            self.set(Pool::Store, set.store_bytes);
-            self.set(Pool::Reserve, store_reserve_bytes(set.store_bytes));
+            self.set_store(set.store_bytes);
             // The operator may know of a limit on the memory that the server cannot see.
             let implied = MemoryPlan::by_default(set.store_bytes.saturating_mul(3));
             self.set(Pool::Entry, self.bytes(Pool::Entry).min(implied.bytes(Pool::Entry)));
@@ -327,10 +341,6 @@ impl MemoryPlan {
     /// What is wrong and what to do, if the pools do not fit in the memory.
     pub(crate) fn warning(&self) -> Option<(String, String)> {
         let default = MemoryPlan::by_default(self.memory_bytes);
-        let mut enlarged = default.clone();
-        enlarged.enlarge_store();
-        let default =
-            if enlarged.bytes(Pool::Store) == self.bytes(Pool::Store) { enlarged } else { default };
         let is_raised = |pool: &Pool| self.bytes(*pool) > default.bytes(*pool) + MIB / 2;
         let raised = Pool::all().filter(|it| *it != Pool::Snapshots).filter(is_raised);
         let advice = match Vec::from_iter(raised.map(Pool::name)).join(", ") {
@@ -389,6 +399,22 @@ mod tests {
     fn a_larger_server_gives_a_larger_part_to_the_store() {
         let mib = |memory| plan(memory, "").bytes(Pool::Store) / MIB;
         assert_eq!([96, 1536, 2048, 4096, 6144].map(mib), [32, 512, 1024, 2048, 3686]);
+    }
+
+    #[test]
+    fn settings_that_fit_beside_a_third_for_the_store_cause_no_warning() {
+        for setting in [
+            "limits.entry_memory_bytes = '512MiB'",
+            "limits.client_memory_bytes = '400MiB'",
+            "limits.feed_history_bytes = '400MiB'",
+            "storage.snapshot_bytes = '512MiB'",
+        ] {
+            for memory_mib in [4096, 6144, 8192, 64 << 10] {
+                let plan = plan(memory_mib, setting);
+                assert_eq!(plan.warning(), None, "{setting}");
+                assert!(plan.bytes(Pool::Store) > plan.memory_bytes / 5 * 2, "{plan:?}");
+            }
+        }
     }
 
     #[test]
