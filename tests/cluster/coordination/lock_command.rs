@@ -5,17 +5,17 @@ mod descendants;
 mod terminal;
 
 use std::io::{self, BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::{TIMEOUT, blocked_clients, hold, number, wait_until};
 use crate::operations::member;
-use crate::support::{BINARY, Cluster, output_within, run, text, wait_for};
+use crate::support::{BINARY, Cluster, Connection, output_within, run, text, wait_for};
 
 /// Only SIGKILL ends this shell and its child before a test times out.
 const STUBBORN: &str = "trap '' TERM USR1; sleep 60 & trap 'echo term' TERM; \
@@ -217,23 +217,58 @@ fn the_holder_and_the_waiter_outlast_a_frozen_and_a_killed_server() {
     assert_eq!(waiter.exit_code(), Some(0));
 }
 
-#[test]
-fn the_holder_outlasts_a_frozen_server_behind_one_address() {
-    let cluster = &Cluster::start_with_stable_leader(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+/// Returns the proxy's address, and a channel that sends new connections to another server.
+fn start_proxy(mut backend: String) -> (SocketAddr, Sender<String>) {
     let balancer = TcpListener::bind("127.0.0.1:0").expect("a port");
     let address = balancer.local_addr().expect("an address");
-    let (mut backend, (reroute, routes)) = (cluster.address(follower), channel());
+    let (reroute, routes) = channel();
     thread::spawn(move || {
         for near in balancer.incoming().flatten() {
             backend = routes.try_recv().unwrap_or(backend);
-            let far = TcpStream::connect(&backend).expect("a server");
+            let Ok(far) = TcpStream::connect(&backend) else { continue };
             for ends in [[&near, &far], [&far, &near]] {
                 let [mut from, mut to] = ends.map(|it| it.try_clone().expect("a socket"));
                 thread::spawn(move || io::copy(&mut from, &mut to));
             }
         }
     });
+    (address, reroute)
+}
+
+/// Such a user learns the members from STATUS.
+#[test]
+fn a_user_who_is_no_administrator_tries_other_members_only_without_a_proxy() {
+    let cluster = &Cluster::start_with_stable_leader(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let mut client = cluster.client(leader);
+    assert_eq!(client.retry("ACL SETUSER cron on >pw +lease +lock +getv +status ~*"), "+OK");
+    let proxy = start_proxy(cluster.address(follower)).0.to_string();
+    let [proxied, mut direct] = [proxy, cluster.address(follower)].map(|address| {
+        let mut command = Command::new(BINARY);
+        command.args(["lock", &address, "--user", "cron", "--config", "cluster.toml"]);
+        command.args(["--server", &address, "--", "sh", "-c", "echo; cat"]);
+        command.env("RAFT_PASSWORD", "pw").current_dir(cluster.path());
+        let holder = Wrapper::of(command.stdin(Stdio::piped()).process_group(0));
+        holder.line();
+        holder
+    });
+    wait_until("both have asked for the members", || {
+        let list = Connection::open(&cluster.address(follower)).request("CLIENT LIST");
+        list.iter().filter(|it| it.contains("cmd=status") && it.contains("user=cron")).count() == 2
+    });
+    cluster.kill(follower);
+    let unrenewed = super::grant(cluster, leader, 10_000);
+    assert_eq!(proxied.exit_code(), Some(13));
+    wait_until("a TTL has passed", || client.retry(&format!("LEASE TTL {unrenewed}")) == ":-2");
+    drop(direct.child.stdin.take());
+    assert_eq!(direct.exit_code(), Some(0));
+}
+
+#[test]
+fn the_holder_outlasts_a_frozen_server_behind_one_address() {
+    let cluster = &Cluster::start_with_stable_leader(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let (address, reroute) = start_proxy(cluster.address(follower));
     let options = format!("--ttl 6 --config cluster.toml --server {address}");
     let mut holder = Wrapper::start(cluster, &options, "echo; cat");
     holder.line();
