@@ -7,11 +7,14 @@
 
 use std::collections::HashSet;
 use std::path::Path;
-use std::{fs, process};
+use std::time::{Duration, Instant};
+use std::{fs, process, thread};
 
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, kill_process_group, test_kill_process_group};
 use serde::{Deserialize, Serialize};
+
+const EXEC_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Groups {
@@ -22,7 +25,7 @@ pub struct Groups {
     pub ids: HashSet<i32>,
     /// Once this is set, a group in any other session is a daemon, and no part of the job.
     pub only_session: Option<i32>,
-    pub daemons: HashSet<i32>,
+    daemons: HashSet<i32>,
 }
 
 struct Process {
@@ -82,6 +85,14 @@ impl Groups {
         members.map(|it| it.group).filter(|id| !self.excluded.contains(id))
     }
 
+    /// The name and the id of one process in each group of daemons.
+    pub fn describe_daemons(&self) -> Vec<String> {
+        let mut groups = self.daemons.clone();
+        let all = if groups.is_empty() { Vec::new() } else { processes() };
+        let daemons = all.into_iter().filter(|it| groups.remove(&it.group));
+        daemons.map(|it| format!("{:?} (process {})", program_name(it.id), it.id)).collect()
+    }
+
     pub fn signal_all(&mut self, signal: Signal) {
         self.discover();
         self.ids.iter().for_each(|id| signal_group(*id, signal));
@@ -103,6 +114,16 @@ fn processes() -> Vec<Process> {
     let is_ours = fs::read_link("/proc/self").is_ok_and(|id| id == Path::new(&own_id));
     let entries = fs::read_dir("/proc").ok().filter(|_| is_ours).into_iter().flatten().flatten();
     entries.filter_map(|entry| read_process(entry.file_name().to_str()?.parse().ok()?)).collect()
+}
+
+/// `setsid` starts its program only after it has left the session.
+fn program_name(id: i32) -> String {
+    let read = || fs::read_to_string(format!("/proc/{id}/comm")).unwrap_or_default();
+    let start = Instant::now();
+    while read() == "setsid\n" && start.elapsed() < EXEC_TIMEOUT {
+        thread::sleep(Duration::from_millis(1));
+    }
+    read().trim_end().to_owned()
 }
 
 fn read_process(id: i32) -> Option<Process> {

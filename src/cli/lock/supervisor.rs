@@ -42,13 +42,15 @@ impl Supervisor {
         if result.is_ok() {
             self.job.exclude_daemons();
         }
-        let (daemons, unfinished) = (self.job.groups.daemons.clone(), self.job.groups.ids.clone());
+        let (daemons, unfinished) =
+            (self.job.groups.describe_daemons(), self.job.groups.ids.clone());
         self.job.stop(self.grace);
         let code = result?;
         if !daemons.is_empty() {
-            let daemons = list(daemons, " ");
+            let daemons = daemons.join(", ");
             output::warn(&format!(
-                "the daemons in process groups {daemons} go on without the lock"
+                "these daemons go on without the lock: {daemons}; to keep the lock for a program \
+                 under setsid, use `setsid --wait`"
             ));
         }
         hold_until(self.release_at, &self.events);

@@ -108,8 +108,23 @@ fn a_daemon_is_named_and_left_running() {
     let state = std::fs::read_to_string(format!("/proc/{id}/stat")).expect("it exists");
     kill_process(Pid::from_raw(id).expect("a process id"), Signal::KILL).expect("it exists");
     assert!(!state.contains(") Z "), "{state}");
-    assert!(code == Some(0) && text.contains(&format!("{id} go on without the lock")), "{text}");
+    assert!(code == Some(0) && text.contains(&format!("(process {id})")), "{text}");
     assert_eq!(cluster.client(1).retry("GET job"), "_");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "finding other groups needs /proc")]
+fn a_command_under_setsid_is_named_unless_setsid_waits_for_it() {
+    let cluster = &Cluster::start(1);
+    let (code, text) = run(cluster, "", "exec setsid sleep 20 >&- 2>&-");
+    let id = text.split_once("without the lock: \"sleep\" (process ").expect(&text).1;
+    let id = id.split(')').next().and_then(|it| Pid::from_raw(it.parse().ok()?));
+    kill_process(id.expect("a process id"), Signal::KILL).expect("it exists");
+    assert!(
+        code == Some(0) && text.lines().count() == 1 && text.contains("setsid --wait"),
+        "{text}"
+    );
+    assert_eq!(run(cluster, "", "exec setsid --wait sh -c 'exit 7'"), (Some(7), String::new()));
 }
 
 #[test]
