@@ -316,7 +316,7 @@ impl MemoryPlan {
             Pool::Tracking => self.bytes(Pool::Clients) / 8 * 5,
             // Held pops also count in the store, which one stalled worker must not fill.
             Pool::Pops => (self.bytes(Pool::Store) / 2).min(TABLE[pool as usize].4),
-            Pool::Log => UNLIMITED,
+            Pool::Log | Pool::Clients => UNLIMITED,
             _ => TABLE[pool as usize].4,
         };
         self.size(pool).max(bytes as usize)

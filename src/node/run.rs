@@ -19,6 +19,7 @@ use super::logging::logger::{self, Logger};
 use super::peers::port::PeerPort;
 use super::peers::{addresses, peer_tls};
 use super::services::memory;
+use super::services::memory::socket_buffers::LastOutput;
 use super::spawner::spawn;
 use super::start::{Started, start_threads};
 use super::threads::client_port::ClientPort;
@@ -116,8 +117,15 @@ fn stop(
     port.stop_accepting();
     node.links.say_goodbye();
     let is_busy = || events::has_unfinished_work(node);
-    let result =
-        shutdown::stop_gracefully(&node.server, &node.links, &node.clients, is_busy, reasons);
+    let (Node { server, links, clients, .. }, mut output) = (node, LastOutput::default());
+    let result = shutdown::stop_gracefully(
+        server,
+        links,
+        clients,
+        || output.pass_on(node),
+        is_busy,
+        reasons,
+    );
     node.links.wait_for_goodbyes();
     events::stopped(node, result)
 }

@@ -135,6 +135,10 @@ pub(crate) fn has_input(stream: &TcpStream) -> bool {
     is_ready(stream, PollFlags::IN)
 }
 
+pub(crate) fn is_writable(stream: &TcpStream) -> bool {
+    is_ready(stream, PollFlags::OUT)
+}
+
 fn is_ready(stream: &TcpStream, flags: PollFlags) -> bool {
     let mut sockets = [PollFd::new(stream, flags)];
     matches!(retry_on_intr(|| poll(&mut sockets, Some(&Timespec::default()))), Ok(1))

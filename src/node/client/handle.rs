@@ -3,8 +3,8 @@
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, SocketAddr};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -44,6 +44,8 @@ pub struct Client {
     /// thread sees the socket's error, so another must not conclude meanwhile that there is none.
     pub probing: Mutex<()>,
     pub(super) was_probed: AtomicBool,
+    /// By how much the kernel has enlarged the receive buffer.
+    pub input_growth_bytes: AtomicUsize,
     state: Mutex<State>,
 }
 
@@ -115,6 +117,7 @@ impl Client {
             stats,
             probing: Mutex::new(()),
             was_probed: AtomicBool::new(false),
+            input_growth_bytes: AtomicUsize::new(0),
             state,
         }
     }
@@ -236,7 +239,21 @@ impl Client {
         }
         state.is_writing = true;
         drop(state);
-        self.finish_write(write(&self.socket, buffer))
+        self.finish_write(write(&self.socket, buffer), buffer.len())
+    }
+
+    /// Writes what the socket accepts without blocking, and leaves the rest to the driver.
+    pub fn send_what_fits(&self, buffer: &mut Vec<u8>) {
+        loop {
+            let flushed = self.flush(buffer, ClientSocket::send_nonblocking);
+            let (has_output, is_waiting) =
+                self.with_connection(|it| (it.has_output(), it.is_waiting()));
+            match flushed {
+                Flushed::More if has_output => {}
+                Flushed::Done if !has_output && !is_waiting => return,
+                _ => return self.wake(),
+            }
+        }
     }
 
     /// For how long the socket has accepted no output, and the client has sent next to nothing.
@@ -248,13 +265,16 @@ impl Client {
         self.lock().is_writing
     }
 
-    fn finish_write(&self, written: io::Result<usize>) -> Flushed {
+    fn finish_write(&self, written: io::Result<usize>, offered_bytes: usize) -> Flushed {
         let mut state = self.lock();
         state.is_writing = false;
         let connection = &mut state.connection;
         let written = written.map_err(|error| error.kind());
         let is_stalled =
             matches!(written, Ok(0) | Err(ErrorKind::WouldBlock | ErrorKind::TimedOut));
+        if is_stalled || written.is_ok_and(|bytes| bytes < offered_bytes) {
+            connection.on_socket_full();
+        }
         match written {
             _ if is_stalled => {}
             Ok(bytes) => {

@@ -7,7 +7,6 @@
 use std::collections::VecDeque;
 use std::iter;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use super::output::Output;
@@ -144,7 +143,7 @@ pub struct ExecNotes {
 pub enum BacklogLimit {
     /// The limit of a subscriber, but only this many bytes while the memory budget is exceeded.
     Share(usize),
-    /// This many bytes, if the memory budget is that large.
+    /// This many bytes, if the server has the memory.
     Fixed(usize),
 }
 
@@ -273,23 +272,25 @@ impl ReplyQueue {
     }
 
     /// What a socket of the usual size would accept in addition, while memory is plentiful.
-    pub fn withheld_bytes(&self) -> usize {
-        let bytes = self.budget().withheld_socket_bytes.load(Relaxed);
-        if self.budget().is_plentiful(0) { bytes } else { 0 }
+    pub fn extra_output_bytes(&self) -> usize {
+        let budget = self.budget();
+        let has_memory = budget.is_plentiful(0) && budget.lends_for_more(0);
+        if has_memory { budget.sockets.shortfall_bytes() } else { 0 }
     }
 
     /// Whether the client has left too much unread to be sent a message that it has not asked for.
     pub fn is_too_slow(&self, limit: BacklogLimit) -> bool {
-        let budget = self.budget();
-        let is_exceeded = budget.counted_bytes() > budget.limit_bytes;
-        let bytes_max = match limit {
-            BacklogLimit::Share(bytes) if is_exceeded => bytes.min(SUBSCRIBER_BACKLOG_BYTES_MAX),
-            BacklogLimit::Share(_) => budget.limit_bytes.min(SUBSCRIBER_BACKLOG_BYTES_MAX),
-            BacklogLimit::Fixed(bytes) => budget.limit_bytes.min(bytes),
-        };
-        let extra_bytes = if is_exceeded { 0 } else { budget.withheld_socket_bytes.load(Relaxed) };
         // What waits behind a pending reply counts too.
-        self.output.unsent_bytes() + self.places_bytes > bytes_max + extra_bytes
+        let (budget, bytes) = (self.budget(), self.output.unsent_bytes() + self.places_bytes);
+        let (bytes_max, fair_bytes) = match limit {
+            BacklogLimit::Share(bytes) => (SUBSCRIBER_BACKLOG_BYTES_MAX, bytes),
+            BacklogLimit::Fixed(bytes) => (bytes, bytes),
+        };
+        let fair_bytes = fair_bytes.min(budget.limit_bytes);
+        let counted_bytes = bytes.saturating_sub(budget.slow_reply_bytes_max());
+        bytes > bytes_max + budget.sockets.shortfall_bytes()
+            || counted_bytes > if budget.is_exceeded() { fair_bytes } else { budget.limit_bytes }
+            || bytes > fair_bytes && budget.lacks_memory_for(0)
     }
 
     pub fn budget(&self) -> &Arc<MemoryBudget> {

@@ -89,18 +89,19 @@ pub fn exit_on_panic(logger: Logger) {
 
 /// Transfers leadership, then answers the requests that were accepted, and waits for the features
 /// to finish their work. Returns early at a second signal, and with an error if the disk fails in
-/// the meantime.
+/// the meantime. `pass_on_output` returns whether unread output is still worth waiting for.
 pub fn stop_gracefully(
     server: &SharedServer,
     links: &Links,
     clients: &Clients,
+    pass_on_output: impl FnMut() -> bool,
     has_unfinished_work: impl Fn() -> bool,
     reasons: &Receiver<ShutdownReason>,
 ) -> Result<(), ServeError> {
     let shutdown = Shutdown { server, reasons, deadline: Instant::now() + SHUTDOWN_TIMEOUT };
     let run = || {
         shutdown.transfer_leadership(links)?;
-        shutdown.drain(clients)?;
+        shutdown.drain(clients, pass_on_output)?;
         shutdown.wait_until(|| !has_unfinished_work())
     };
     let result = run().break_value().unwrap_or(Ok(()));
@@ -139,11 +140,11 @@ impl Shutdown<'_> {
         Step::Continue(())
     }
 
-    fn drain(&self, clients: &Clients) -> Step {
+    fn drain(&self, clients: &Clients, mut pass_on_output: impl FnMut() -> bool) -> Step {
         self.server.update(Server::stop);
         let pending = || self.server.read(|server| server.gateway().pending_requests());
         let are_idle = || clients.all().iter().all(|it| it.with_connection(|it| it.is_idle()));
-        if !self.wait_until(|| pending() == 0 && are_idle())? {
+        if !self.wait_until(|| !pass_on_output() && pending() == 0 && are_idle())? {
             match pending() {
                 0 => log::warn!("some clients have not read their last replies"),
                 requests => log::warn!("requests={requests} are left without an answer"),
@@ -167,7 +168,7 @@ impl Shutdown<'_> {
     }
 
     /// Continues with whether the condition held before the deadline.
-    fn wait_until(&self, condition: impl Fn() -> bool) -> Step<bool> {
+    fn wait_until(&self, mut condition: impl FnMut() -> bool) -> Step<bool> {
         while !condition() {
             if Instant::now() > self.deadline {
                 return Step::Continue(false);
@@ -210,8 +211,14 @@ mod tests {
         shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
         let start = Instant::now();
         let clients = Clients::new(1, Default::default(), Default::default());
-        let result =
-            stop_gracefully(&harness.server, &Links::default(), &clients, || false, &reasons);
+        let result = stop_gracefully(
+            &harness.server,
+            &Links::default(),
+            &clients,
+            || false,
+            || false,
+            &reasons,
+        );
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);
     }

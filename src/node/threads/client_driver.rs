@@ -16,6 +16,7 @@ use crate::node::ext::redelivery::receipts;
 use crate::node::ext::sentinel::topology;
 use crate::node::probe::{Observation, Submitted};
 use crate::node::services::auth;
+use crate::node::services::memory::socket_buffers;
 use crate::node::{clock, commands, events, fast_path};
 use crate::protocol::types::request::ServerCommand;
 use crate::server::Server;
@@ -61,6 +62,9 @@ pub fn advance(
 ) -> (Next, TurnReport) {
     if !received.is_empty() {
         node.stats.input_bytes.fetch_add(received.len() as u64, Relaxed);
+    }
+    if received.len() >= socket_buffers::LONG_INPUT_BYTES {
+        socket_buffers::limit_input(node, client);
     }
     let (exclusion, earlier_requests) = (node.server.exclusion(), requests.len());
     let (action, mut report) = client.with_connection(|connection| {
@@ -120,10 +124,14 @@ fn describe_turn(client: &Client, report: &TurnReport, requests: &[Submission]) 
 
 /// Call it after [`Next::Wait`]. See [`Client::read_ahead`].
 pub fn read_ahead(node: &Node, client: &Client, scratch: &mut [u8]) -> ReadAheadStatus {
-    client.read_ahead(scratch, clock::now()).unwrap_or_else(|error| {
+    let status = client.read_ahead(scratch, clock::now()).unwrap_or_else(|error| {
         abort_failed(node, client, &error);
         ReadAheadStatus::Idle
-    })
+    });
+    if status == ReadAheadStatus::More {
+        socket_buffers::limit_input(node, client);
+    }
+    status
 }
 
 fn execute(node: &Arc<Node>, client: &Arc<Client>, command: ServerCommand) {
@@ -173,7 +181,7 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
 /// it is still sending. A subscriber is limited by the size of its backlog instead, and a short
 /// output stays until its memory is needed.
 pub fn abort_stalled(client: &Client) {
-    if client.with_connection(|it| it.is_subscribed() || it.is_output_withheld()) {
+    if client.with_connection(|it| it.is_subscribed() || it.fits_usual_socket()) {
         return client.wake();
     }
     log::warn!("client {} does not read its replies: closing its connection", client.address);
@@ -195,6 +203,7 @@ pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
 /// Releases everything that the server holds for a client.
 pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
+    socket_buffers::release(node, client);
     blocking::leave(node, client.id);
     node.server.update(|server| node.pollers.hang_up(server, client.id));
     if !events::connection_closed(node, client) {

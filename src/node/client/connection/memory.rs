@@ -2,7 +2,6 @@
 //! when it must reserve more, and whether it makes progress.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::Close;
@@ -48,6 +47,9 @@ const READ_AHEAD_REPLY_BYTES_MAX: usize = 1024 * 1024;
 /// A client that does not read is given more time whenever it has sent this much.
 const SENDING_BYTES_MIN: usize = 64 * 1024;
 
+/// After this time without progress, all that a connection holds only waits for its client.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+
 /// A connection's state with regard to memory.
 pub struct MemoryUse {
     pub(super) account: Account,
@@ -78,6 +80,12 @@ pub struct MemoryUse {
     pub received_bytes: usize,
     /// When the connection was first seen waiting for its client, since it last made progress.
     stalled_since: Option<Instant>,
+    /// The client has made no progress for [`PAUSE_MIN`].
+    has_client_paused: bool,
+    /// The socket has been full, and the output has not been empty since.
+    is_client_behind: bool,
+    /// The last result of [`Connection::must_read_first`].
+    is_held_back: bool,
 }
 
 impl MemoryUse {
@@ -98,6 +106,9 @@ impl MemoryUse {
             transferred_bytes: 0,
             received_bytes: 0,
             stalled_since: None,
+            has_client_paused: false,
+            is_client_behind: false,
+            is_held_back: false,
         }
     }
 
@@ -120,6 +131,8 @@ impl MemoryUse {
 pub struct Stall {
     /// What it holds or has reserved, including values that other connections may share.
     pub bytes: usize,
+    /// The part of `bytes` that may be borrowed.
+    pub slow_bytes: usize,
     /// For how long it has been seen to make no progress.
     pub duration: Duration,
     /// It waits for the client to read, and not to send.
@@ -152,16 +165,34 @@ impl Connection {
         self.charge_memory();
     }
 
-    /// Whether a socket of the usual size would have accepted the whole output.
-    pub fn is_output_withheld(&self) -> bool {
-        self.unsent_bytes() < self.replies.budget().withheld_socket_bytes.load(Relaxed)
+    pub fn on_socket_full(&mut self) {
+        (self.memory.is_client_behind, self.memory.uses_budget) = (true, true);
     }
 
-    /// The memory of the replies, if a socket of the usual size would have left none of them here.
-    pub fn withheld_bytes(&self) -> usize {
-        let is_complete = self.replies.is_answered() && !self.session.has_partial_request();
-        let bytes = self.replies.held_bytes() + self.replies.shared_bytes();
-        if is_complete && self.is_output_withheld() { bytes } else { 0 }
+    /// Whether a socket of the usual size would have accepted the whole output.
+    pub fn fits_usual_socket(&self) -> bool {
+        self.unsent_bytes() < self.replies.budget().sockets.shortfall_bytes()
+    }
+
+    /// The memory that only the client can free, by reading or by completing its request.
+    pub fn bytes_awaiting_client(&self) -> usize {
+        self.unsent_bytes().max(self.memory.account.slow_bytes())
+    }
+
+    /// Whether the client must read before more of its requests are executed. Such a connection
+    /// does not queue for memory, so no client is evicted for its sake.
+    fn must_read_first(&self) -> bool {
+        let (budget, unsent_bytes) = (self.replies.budget(), self.unsent_bytes());
+        let has_memory = || {
+            budget.used_bytes() <= budget.limit_bytes / 4 * 3
+                || !budget.is_explicit && budget.lends_for_more(unsent_bytes)
+        };
+        // A client that sends everything before it reads must be able to finish.
+        let has_much_input = || {
+            self.memory.read_ahead.bytes > budget.read_ahead_bytes_max() / 2
+                || self.is_covered_by_read_ahead(0)
+        };
+        self.memory.is_client_behind && unsent_bytes > 0 && !has_memory() && !has_much_input()
     }
 
     /// Whether most of the budget is free.
@@ -199,6 +230,13 @@ impl Connection {
     /// Parses the next request, as far as the budget allows. Refuses one that has waited too long.
     pub(super) fn next_within_budget(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
         self.memory.uses_budget = true;
+        self.memory.is_held_back = self.must_read_first();
+        if self.memory.is_held_back {
+            if !self.memory.read_ahead.needs_memory {
+                self.memory.account.stop_waiting();
+            }
+            return Err(NoRequest::NeedsMemory);
+        }
         let next = self.reserve_for_next();
         if !matches!(next, Err(NoRequest::NeedsMemory)) || !self.has_no_replies() {
             self.memory.refuse_at = None;
@@ -211,15 +249,21 @@ impl Connection {
         if self.is_overdue(now) { self.refuse_waiting_request() } else { next }
     }
 
-    /// Whether a request has waited too long for memory. The driver must then call `advance`.
-    pub fn is_overdue(&self, now: Instant) -> bool {
+    /// Whether a request has waited too long for memory.
+    fn is_overdue(&self, now: Instant) -> bool {
         self.memory.refuse_at.is_some_and(|at| at <= now)
     }
 
-    /// Whether a large request waits for the server's memory, and not for the budget. Nothing
-    /// announces that memory, so the driver must call `advance` now and then.
-    pub fn awaits_free_memory(&self) -> bool {
-        self.memory.paused.is_some() && !self.memory.is_waiting()
+    /// Whether a large request waits for the server's memory, and not for the budget.
+    fn awaits_free_memory(&self) -> bool {
+        self.memory.paused.is_some() && !self.memory.is_waiting() && !self.memory.is_held_back
+    }
+
+    /// Whether the driver must call `advance`, for a reason that no event announces.
+    pub fn is_retry_due(&self, now: Instant) -> bool {
+        self.is_overdue(now)
+            || self.awaits_free_memory()
+            || self.memory.is_held_back && !self.must_read_first()
     }
 
     fn refuse_waiting_request(&mut self) -> Result<Incoming, NoRequest> {
@@ -364,6 +408,26 @@ impl Connection {
 
     fn report_held(&mut self) {
         self.memory.account.hold(self.held_bytes(), self.replies.shared_bytes());
+        self.memory.is_client_behind &= self.replies.unsent_bytes() > 0;
+        self.memory.has_client_paused &= self.memory.transferred_bytes < PROGRESS_BYTES_MAX;
+        self.memory.account.wait_for_client(self.slow_bytes(), self.memory.is_client_behind);
+    }
+
+    /// What the connection holds or has reserved, including values that others may share.
+    fn total_bytes(&self) -> usize {
+        self.held_bytes().max(self.memory.account.reserved_bytes()) + self.replies.shared_bytes()
+    }
+
+    /// The part of that memory which only waits for the client, and may be borrowed.
+    fn slow_bytes(&self) -> usize {
+        let (budget, output) = (self.replies.budget(), &self.replies.output);
+        if self.memory.has_client_paused && !budget.is_explicit {
+            self.total_bytes()
+        } else if self.memory.is_client_behind {
+            (output.held_bytes() + output.shared_bytes()).min(budget.slow_reply_bytes_max())
+        } else {
+            0
+        }
     }
 
     /// Ends a reservation that has served its purpose.
@@ -382,6 +446,10 @@ impl Connection {
     /// See [`Account::grant`]. The caller then wakes the driver.
     pub fn grant_reservation(&mut self) -> bool {
         self.memory.account.grant()
+    }
+
+    pub fn revoke_overdraft(&mut self) {
+        self.memory.account.revoke_overdraft();
     }
 
     /// A limit on the size of the next read, if the budget or the lack of a user requires one.
@@ -440,15 +508,14 @@ impl Connection {
 
     /// Samples the progress. `None` if the connection holds little, or waits for the server.
     pub fn observe_stall(&mut self, now: Instant) -> Option<Stall> {
-        let own_bytes = self.held_bytes().max(self.memory.account.reserved_bytes());
-        let bytes = own_bytes + self.replies.shared_bytes();
+        let bytes = self.total_bytes();
         let has_unread_replies = self.unsent_bytes() > 0;
         let waits_for_input = !self.is_waiting && self.replies.is_answered() || self.is_wait_idle();
         let waits_for_client =
             (has_unread_replies || waits_for_input) && !self.memory.read_ahead.needs_memory;
         let memory = &mut self.memory;
         if bytes <= ALLOWANCE_BYTES + SCARCE_READ_BYTES || !waits_for_client {
-            memory.stalled_since = None;
+            (memory.stalled_since, memory.has_client_paused) = (None, false);
             return None;
         }
         let has_progressed = memory.transferred_bytes >= PROGRESS_BYTES_MAX.min(bytes / 16);
@@ -457,6 +524,8 @@ impl Connection {
         }
         let duration = now.saturating_duration_since(memory.stalled_since?);
         let (is_waiting, has_overdraft) = (memory.is_waiting(), memory.account.has_overdraft());
-        Some(Stall { bytes, duration, has_unread_replies, is_waiting, has_overdraft })
+        memory.has_client_paused = duration >= PAUSE_MIN;
+        let slow_bytes = self.slow_bytes();
+        Some(Stall { bytes, slow_bytes, duration, has_unread_replies, is_waiting, has_overdraft })
     }
 }

@@ -376,10 +376,13 @@ impl Connection {
     /// Whether the server can stop without losing a reply. Unsent changes of a FEED and messages do
     /// not count, because their client resumes at another server.
     pub fn is_idle(&self) -> bool {
-        let is_listening = self.ext.feed.is_some()
+        self.is_drained() || self.is_listener() && self.replies.is_answered()
+    }
+
+    pub fn is_listener(&self) -> bool {
+        self.ext.feed.is_some()
             || self.ext.monitor.is_monitor()
-            || self.ext.pubsub.has_subscribed() && self.session.has_replicated_subscriptions();
-        self.is_drained() || (is_listening && self.replies.is_answered())
+            || self.ext.pubsub.has_subscribed() && self.session.has_replicated_subscriptions()
     }
 
     /// Measures the requests. Give it the time before each batch of answers.

@@ -103,7 +103,7 @@ impl Feed {
             && (self.has_changes || self.is_postponed && !awaits_memory)
             && self.end.is_none()
             && replies.has_reached(self.start_slot)
-            && replies.unsent_bytes() <= UNSENT_BYTES_MAX + replies.withheld_bytes()
+            && replies.unsent_bytes() <= UNSENT_BYTES_MAX + replies.extra_output_bytes()
     }
 
     /// Reads the next page, if the client `has_memory` for its size in bytes.

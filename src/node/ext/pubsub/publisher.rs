@@ -23,7 +23,7 @@ use crate::kv::reply::Reply;
 use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};
 use crate::node::client::connection::View;
 use crate::node::client::reply_queue::BacklogLimit;
-use crate::node::client::{Client, ClientSocket, Connection, Flushed};
+use crate::node::client::{Client, Connection};
 use crate::node::context::Node;
 use crate::node::ext::blocking;
 use crate::node::notifier::Wakeups;
@@ -215,19 +215,8 @@ impl Publisher {
         }
     }
 
-    /// Writes what the socket accepts, and leaves the rest to the client's driver.
     fn send(&mut self, client: &Client) {
-        loop {
-            let buffer = &mut self.write_buffer;
-            let flushed = client.flush(buffer, ClientSocket::send_nonblocking);
-            let (has_output, is_waiting) =
-                client.with_connection(|it| (it.has_output(), it.is_waiting()));
-            match flushed {
-                Flushed::More if has_output => {}
-                Flushed::Done if !has_output && !is_waiting => return,
-                _ => return client.wake(),
-            }
-        }
+        client.send_what_fits(&mut self.write_buffer);
     }
 
     fn evict(&self, client: &Client) {

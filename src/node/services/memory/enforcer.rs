@@ -1,16 +1,15 @@
 //! The thread that enforces the [memory budget](super::budget::MemoryBudget) of the client
 //! connections: it gives freed memory to those that wait, and evicts stalled ones.
 //!
-//! A connection is evicted only if it is its client that makes no progress, other connections need
-//! memory, and the eviction helps them. The largest go first. Eviction closes the socket without an
-//! error reply, because some of the connection's requests may have been executed.
+//! A connection is evicted only if it is its client that makes no progress, its memory cannot be
+//! borrowed, others need memory, and the eviction helps them. The largest go first. Eviction closes
+//! the socket without an error reply, because some of its requests may have been executed.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::budget::MemoryBudget;
-use super::socket_buffers;
 use crate::config::memory::Pool;
 use crate::node::client::{Client, ClientSocket, Connection, Stall};
 use crate::node::context::Node;
@@ -36,17 +35,21 @@ const SIZE_RATIO_MAX: usize = 16;
 pub fn run(node: &Node, wakeups: &Wakeups) {
     let budget = &node.memory.budget;
     let (mut sampled_at, mut evicted_at) = (Instant::now(), Instant::now());
-    let mut timeout = STALL_TIMEOUT;
+    let (mut timeout, mut was_needed, mut granted_at) = (STALL_TIMEOUT, false, Instant::now());
     loop {
         wakeups.wait_timeout(if budget.waiting() > 0 { GRANT_INTERVAL } else { SAMPLE_INTERVAL });
-        grant_reservations(node);
         let now = Instant::now();
+        if grant_reservations(node) {
+            granted_at = now;
+        } else if now - granted_at > STALL_TIMEOUT {
+            budget.recall(node.memory.gauge.plan.bytes(Pool::Entry));
+        }
         if now - sampled_at < SAMPLE_INTERVAL {
             continue;
         }
         sampled_at = now;
-        socket_buffers::lend(node);
-        if budget.is_plentiful(0) && !budget.is_exhausted() {
+        // One more sample wakes the connections that have waited for the others.
+        if !std::mem::replace(&mut was_needed, budget.needs_enforcer()) && !was_needed {
             continue;
         }
         if budget.waiting() > 0 {
@@ -61,40 +64,45 @@ pub fn run(node: &Node, wakeups: &Wakeups) {
     }
 }
 
-fn grant_reservations(node: &Node) {
-    let budget = &node.memory.budget;
+/// Returns `false` if the next connection needs the overdraft, and the server has no memory for it.
+fn grant_reservations(node: &Node) -> bool {
+    let (budget, gauge) = (&node.memory.budget, &node.memory.gauge);
     // Only as many as wait now: a connection may be back in the queue at once.
     let serve = |next: fn(&MemoryBudget) -> Option<ClientId>,
                  grant: fn(&mut Connection) -> bool| {
-        for _ in 0..budget.waiting() {
-            match next(budget).and_then(|id| node.clients.get(id)) {
-                Some(client) if client.with_connection(grant) => client.wake(),
-                _ => return,
-            }
-        }
+        let waiters = (0..budget.waiting()).map_while(|_| node.clients.get(next(budget)?));
+        waiters.take_while(|it| it.with_connection(grant)).inspect(|it| it.wake()).count()
     };
     // The overdraft comes out of the memory that is kept free for an entry.
-    let gauge = &node.memory.gauge;
-    match budget.waiting() > 0 && !gauge.admits_large(gauge.plan.bytes(Pool::Entry)) {
-        true => serve(MemoryBudget::next_waiter, Connection::grant_free_reservation),
-        false => serve(MemoryBudget::next_waiter, Connection::grant_reservation),
-    }
+    let may_overdraw = budget.waiting() == 0 || gauge.admits_large(gauge.plan.bytes(Pool::Entry));
+    let granted = match may_overdraw {
+        true => serve(MemoryBudget::next_waiter, Connection::grant_reservation),
+        false => serve(MemoryBudget::next_waiter, Connection::grant_free_reservation),
+    };
     serve(MemoryBudget::small_waiter, Connection::grant_free_reservation);
+    may_overdraw || granted > 0
 }
 
 /// Samples all connections, wakes those whose request may be due, and evicts as many as necessary.
 /// Returns whether it evicted any.
 fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
     let budget = &node.memory.budget;
+    let can_borrow = !budget.lacks_memory_for(budget.limit_bytes / 2);
     let sample = |client: Arc<Client>| {
-        let (stall, is_due) = client.with_connection(|it| {
-            (it.observe_stall(now), it.is_overdue(now) || it.awaits_free_memory())
-        });
+        let (stall, is_due) =
+            client.with_connection(|it| (it.observe_stall(now), it.is_retry_due(now)));
         if is_due {
             client.wake();
         }
-        let stall = stall?;
-        (!stall.duration.is_zero()).then_some((client, stall))
+        let mut stall = stall.filter(|it| !it.duration.is_zero())?;
+        if can_borrow && stall.slow_bytes > stall.bytes / 4 * 3 {
+            if stall.duration >= timeout {
+                client.with_connection(Connection::revoke_overdraft);
+            }
+            return None;
+        }
+        stall.bytes -= if can_borrow { stall.slow_bytes } else { 0 };
+        Some((client, stall))
     };
     let mut stalled: Vec<_> = node.clients.all().into_iter().filter_map(sample).collect();
     stalled.sort_by_key(|(_, stall)| Reverse(stall.bytes));
@@ -126,18 +134,19 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
 /// Evicts the connection with the most unsent replies, even if its client is reading them, because
 /// the server is running out of memory. Returns whether there was one.
 pub fn evict_largest_unread(node: &Node) -> bool {
-    let unsent_bytes = |client: &Client| client.with_connection(|it| it.unsent_bytes());
-    let sizes = node.clients.all().into_iter().map(|client| (unsent_bytes(&client), client));
+    let size = |client: &Client| client.with_connection(|it| it.bytes_awaiting_client());
+    let sizes = node.clients.all().into_iter().map(|client| (size(&client), client));
     let Some((bytes @ 1.., client)) = sizes.max_by_key(|(bytes, _)| *bytes) else { return false };
     evict(node, &client, bytes, "reads its replies too slowly", Instant::now());
     true
 }
 
-/// Whether another connection waits, or the others alone exceed the budget. They can do so without
-/// waiting, because a single GET needs no reservation.
+/// Whether another connection waits, the others alone exceed the budget, or borrowed memory has been
+/// recalled. Connections can exceed it without waiting, because a single GET needs no reservation.
 fn do_others_need_memory(budget: &MemoryBudget, stall: Stall) -> bool {
     budget.waiting() > usize::from(stall.is_waiting)
         || budget.counted_bytes().saturating_sub(stall.bytes) > budget.limit_bytes
+        || budget.is_recalled() && budget.lacks_memory_for(0)
 }
 
 /// Checks the socket. On a busy server, a connection also stalls while it waits for its driver.

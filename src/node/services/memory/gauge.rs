@@ -113,13 +113,19 @@ impl Gauge {
         self.wanted_bytes.fetch_max(bytes, Relaxed);
     }
 
-    /// What the pools may borrow until the next tick. The margin keeps them from making memory
-    /// short.
+    /// What the pools may borrow until the next tick.
     pub(super) fn take_spare_bytes(&self) -> isize {
-        let wanted_bytes = self.wanted_bytes.swap(0, Relaxed).max(self.plan.bytes(Pool::Entry));
-        let kept_bytes = wanted_bytes + self.plan.bytes(Pool::Process) / 4;
+        self.spare_bytes(self.wanted_bytes.swap(0, Relaxed).max(self.plan.bytes(Pool::Entry)))
+    }
+
+    /// What is free beyond `kept_bytes`. The margin keeps a borrower from making memory short.
+    pub(super) fn spare_bytes(&self, kept_bytes: u64) -> isize {
         let signed = |bytes: u64| isize::try_from(bytes).unwrap_or(isize::MAX);
-        signed(self.free_bytes()) - signed(kept_bytes)
+        signed(self.free_bytes()) - signed(kept_bytes + self.plan.bytes(Pool::Process) / 4)
+    }
+
+    pub(super) fn is_measuring(&self) -> bool {
+        self.statm.is_some()
     }
 }
 

@@ -82,6 +82,7 @@ pub fn load_or_verify(
 ) -> Result<Option<StateMachine>, LoadError> {
     let gauge = &node.memory.gauge;
     let ServerBytes { store_bytes, log_bytes } = node.server.read(ServerBytes::of);
+    let client_bytes = node.memory.budget.used_bytes() as u64;
     let least_bytes = file.length_bytes() + file.header().keys * EXTRA_BYTES_PER_KEY;
     let fits_beside = least_bytes + gauge.plan.bytes(Pool::Entry) <= gauge.free_bytes();
     if fits_beside || !is_store_within_plan(node) {
@@ -89,7 +90,7 @@ pub fn load_or_verify(
         // none.
         match load(gauge, file) {
             Err(LoadError::TooLarge { needed_bytes, limit_bytes, .. })
-                if needed_bytes <= limit_bytes + store_bytes + log_bytes =>
+                if needed_bytes <= limit_bytes + store_bytes + log_bytes + client_bytes =>
             {
                 mimalloc::collect(true)
             }
@@ -131,6 +132,7 @@ pub fn replace_state<'a>(
     gauge.snapshots.begin(gauge);
     // The first attempt makes memory short, so that feeds and other pools give theirs back.
     let again = |_| {
+        pressure::wait_while(node, || pressure::recall_from_clients(node, gauge.limit_bytes));
         thread::sleep(RETRY_DELAY);
         load(gauge, file)
     };

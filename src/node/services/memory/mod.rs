@@ -75,12 +75,9 @@ pub fn start(
 ) -> Result<Memory, ServeError> {
     let new_gauge = if setup.is_simulated() { Gauge::unmeasured } else { Gauge::new };
     let (gauge, (notify_enforcer, wakeups)) = (Arc::new(new_gauge(setup.plan.clone())), notifier());
+    let is_explicit = setup.config.limits.client_memory_bytes > 0;
     Ok(Memory {
-        budget: MemoryBudget::new(
-            setup.plan.size(Pool::Clients),
-            notify_enforcer,
-            Some(gauge.clone()),
-        ),
+        budget: MemoryBudget::new(setup.limit(Pool::Clients), is_explicit, notify_enforcer, &gauge),
         defragmenter: defragmenter::Defragmenter::default(),
         pacing: pacing::Pacing::default(),
         reclaimer: Reclaimer::start(setup, &gauge)?,
@@ -156,7 +153,8 @@ impl Memory {
     pub fn tick(&self) {
         self.slow_reads.tick();
         self.shares.tick(self.gauge.take_spare_bytes());
-        self.enforcer.start_if(|| !self.budget.is_plentiful(0) || self.budget.is_exhausted());
+        self.budget.measure();
+        self.enforcer.start_if(|| self.budget.needs_enforcer());
     }
 
     /// The budget, divided evenly among the connections.

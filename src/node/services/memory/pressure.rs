@@ -72,23 +72,22 @@ fn lacks_memory_for_connection(node: &Node) -> bool {
 /// short commands to execute. The first tests are cheap, and usually false.
 pub fn must_wait(node: &Node, is_simple: bool) -> bool {
     let (memory, gauge) = (&node.memory, &node.memory.gauge);
-    let is_short = || gauge.is_short_for(if is_simple { Pool::Process } else { Pool::Entry });
+    let needed = if is_simple { Pool::Process } else { Pool::Entry };
+    let is_short = || gauge.is_short_for(needed);
     let log_bytes = || node.server.read(|server| server.reloaded_log_bytes());
-    // Even a short command can have a long reply.
-    let pool =
-        if may_have_excess(node) && gauge.is_short_for(Pool::Entry) && has_unread_excess(node) {
-            Pool::Clients
-        } else if memory.slow_reads.has_work() && is_short() && slow_reads::recall_memory(node) {
-            Pool::SlowReads
-        } else if gauge.snapshots.is_running()
-            && (is_short() || memory.pacing.is_log_too_long(log_bytes()))
-        {
-            Pool::Snapshots
-        } else if gauge.has_garbage() && is_short() {
-            Pool::Garbage
-        } else {
-            return false;
-        };
+    let pool = if may_have_excess(node) && recall_from_clients(node, gauge.plan.bytes(needed)) {
+        Pool::Clients
+    } else if memory.slow_reads.has_work() && is_short() && slow_reads::recall_memory(node) {
+        Pool::SlowReads
+    } else if gauge.snapshots.is_running()
+        && (is_short() || memory.pacing.is_log_too_long(log_bytes()))
+    {
+        Pool::Snapshots
+    } else if gauge.has_garbage() && is_short() {
+        Pool::Garbage
+    } else {
+        return false;
+    };
     memory.shares.report_full(pool);
     true
 }
@@ -108,7 +107,10 @@ fn free_memory_while(node: &Node, is_blocked: &dyn Fn() -> bool) {
     while is_blocked() {
         thread::sleep(POLL_INTERVAL);
         if since.elapsed() >= UNREAD_WAIT_MAX {
-            while has_unread_excess(node) && enforcer::evict_largest_unread(node) {
+            while is_blocked()
+                && recall_from_clients(node, node.memory.budget.kept_bytes())
+                && enforcer::evict_largest_unread(node)
+            {
                 mimalloc::collect(true);
             }
             since = Instant::now();
@@ -133,11 +135,15 @@ fn may_have_excess(node: &Node) -> bool {
     node.memory.budget.used_bytes() > node.memory.budget.limit_bytes / 2
 }
 
-/// Whether the connections hold too much, and replies are the reason. Their requests would not be
-/// freed by waiting.
-pub fn has_unread_excess(node: &Node) -> bool {
+/// Returns whether less than `wanted_bytes` is free because slow clients hold too much. They must
+/// then give it back. The requests of other clients would not be freed by waiting.
+pub fn recall_from_clients(node: &Node, wanted_bytes: u64) -> bool {
+    if node.memory.gauge.free_bytes() >= wanted_bytes {
+        return false;
+    }
+    let (budget, bytes_max) = (&node.memory.budget, tolerated_bytes(node));
+    budget.recall(wanted_bytes);
     let clients = || node.clients.all().into_iter();
-    let unsent_bytes = || clients().map(|it| it.with_connection(|it| it.unsent_bytes()));
-    let bytes_max = tolerated_bytes(node);
-    node.memory.budget.used_bytes() > bytes_max && unsent_bytes().sum::<usize>() > bytes_max / 2
+    let sizes = || clients().map(|it| it.with_connection(|it| it.bytes_awaiting_client()));
+    budget.used_bytes() > bytes_max && sizes().sum::<usize>() > bytes_max / 2
 }

@@ -31,7 +31,7 @@ pub struct Shares {
 pub struct PoolLimit {
     shares: Arc<Shares>,
     pool: Pool,
-    share_bytes: usize,
+    pub(super) share_bytes: usize,
     pub ceiling_bytes: usize,
     borrowed_bytes: AtomicUsize,
 }
@@ -65,6 +65,12 @@ impl PoolLimit {
         let growth =
             borrowed.cast_signed() - self.borrowed_bytes.swap(borrowed, Relaxed).cast_signed();
         let spare = shares.spare_bytes.fetch_sub(growth, Relaxed).saturating_sub(growth);
+        self.bytes_max_with(used_bytes, spare)
+    }
+
+    /// Like [`bytes_max`](Self::bytes_max), for a pool that has just measured what is `spare`.
+    pub(super) fn bytes_max_with(&self, used_bytes: usize, spare: isize) -> usize {
+        let (shares, borrowed) = (&self.shares, used_bytes.saturating_sub(self.share_bytes));
         shares.largest_bytes.fetch_max(borrowed, Relaxed);
         let largest = shares.last_largest_bytes.load(Relaxed).max(borrowed);
         let allowed = if spare < 0 { largest } else { borrowed }.saturating_add_signed(spare);

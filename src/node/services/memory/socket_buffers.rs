@@ -1,55 +1,162 @@
-//! Limits the unsent replies that the kernel holds, because a cgroup counts them.
+//! Limits what the kernel holds for the connections, because a cgroup counts it.
 //!
-//! The connections divide a fixed amount equally. What a socket does not accept stays in the
-//! connection's output, where it is counted and where long values are shared.
+//! For output, the connections divide a fixed amount equally. What a socket does not accept stays
+//! in the connection's output, where it is counted and where long values are shared.
+//!
+//! A limit on a receive buffer cannot be lifted again, and slows a distant client. So these buffers
+//! grow as the kernel likes, until together they have used up their amount.
 
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use crate::config::memory::Pool;
+use socket2::SockRef;
+
 use crate::node::client::Client;
 use crate::node::context::Node;
-use crate::transport::socket::limit_unsent_bytes;
+use crate::server::gateway::ClientId;
+use crate::transport::socket::{is_writable, limit_unsent_bytes};
 
-/// The amount is this fraction of the memory.
-const MEMORY_DIVISOR: u64 = 32;
+/// The amounts are these fractions of the memory.
+const OUTPUT_DIVISOR: u64 = 32;
+const INPUT_DIVISOR: u64 = 16;
+
+/// The receive buffer that a socket of Linux starts with.
+const INITIAL_INPUT_BYTES: usize = 128 * 1024;
+
+/// Only a connection whose reads are this long makes its buffer grow.
+pub const LONG_INPUT_BYTES: usize = 4096;
 
 /// A socket keeps what it has accepted when its part shrinks, so the first parts must not be large.
-const PARTS_MIN: u64 = 32;
+const PARTS_MIN: usize = 32;
 
 /// With less, a long reply would take many more system calls.
-const SOCKET_BYTES_MIN: u64 = 32 * 1024;
+const SOCKET_BYTES_MIN: usize = 32 * 1024;
 
 /// What a socket of Linux accepts by default.
-const SOCKET_BYTES_MAX: u64 = 4 << 20;
+pub const USUAL_SOCKET_BYTES: usize = 4 << 20;
+
+/// A socket checks its limit only between segments, so it can exceed the limit by this much.
+const SEGMENT_BYTES: usize = 64 * 1024;
+
+#[derive(Default)]
+pub struct SocketBuffers {
+    shortfall_bytes: AtomicUsize,
+    /// By how much the receive buffers have grown.
+    pub input_growth_bytes: AtomicUsize,
+}
+
+impl SocketBuffers {
+    /// How much less than usual each socket accepts. The limits on what one client may leave unread
+    /// are that much higher.
+    pub fn shortfall_bytes(&self) -> usize {
+        self.shortfall_bytes.load(Relaxed)
+    }
+
+    fn part_bytes(&self) -> usize {
+        USUAL_SOCKET_BYTES - self.shortfall_bytes()
+    }
+
+    /// What the kernel holds for a socket that accepts nothing more.
+    pub fn full_bytes(&self) -> usize {
+        self.part_bytes() + SEGMENT_BYTES
+    }
+}
 
 /// Gives a new connection its part, and the others too if their number has changed much.
 pub fn divide(node: &Node, new: &Client) {
-    let count = (node.clients.count() as u64 + 1).next_power_of_two().max(PARTS_MIN);
-    let part_bytes = (node.memory.gauge.plan.memory_bytes / MEMORY_DIVISOR / count)
-        .clamp(SOCKET_BYTES_MIN, SOCKET_BYTES_MAX);
-    let limit = |client: &Client, bytes: u64| {
-        limit_unsent_bytes(client.socket.tcp(), (bytes < SOCKET_BYTES_MAX).then_some(bytes as u32));
-    };
-    let withheld_bytes = &node.memory.budget.withheld_socket_bytes;
-    let mut bytes = SOCKET_BYTES_MAX - withheld_bytes.load(Relaxed) as u64;
+    let count = (node.clients.count() + 1).next_power_of_two().max(PARTS_MIN);
+    let part_bytes = ((node.memory.gauge.plan.memory_bytes / OUTPUT_DIVISOR) as usize / count)
+        .clamp(SOCKET_BYTES_MIN, USUAL_SOCKET_BYTES);
+    let sockets = &node.memory.budget.sockets;
+    let mut bytes = sockets.part_bytes();
     if part_bytes < bytes || part_bytes > 2 * bytes {
         bytes = part_bytes;
-        withheld_bytes.store((SOCKET_BYTES_MAX - bytes) as usize, Relaxed);
+        sockets.shortfall_bytes.store(USUAL_SOCKET_BYTES - bytes, Relaxed);
         node.clients.all().iter().for_each(|client| limit(client, bytes));
     }
     limit(new, bytes);
 }
 
-/// Lends spare memory for the replies that sockets of the usual size would hold. Otherwise a few
-/// paused readers would use up the budget, and be evicted from a server that has memory for them.
-pub fn lend(node: &Node) {
-    let (budget, gauge) = (&node.memory.budget, &node.memory.gauge);
-    if budget.borrowed_bytes.load(Relaxed) == 0 && budget.is_plentiful(0) {
+/// Charges the growth of the client's receive buffer, or undoes it. Call it after a long read.
+pub fn limit_input(node: &Node, client: &Client) {
+    if client.socket.as_simulated().is_some() {
         return;
     }
-    let clients = node.clients.all().into_iter();
-    let wanted_bytes: usize = clients.map(|it| it.with_connection(|it| it.withheld_bytes())).sum();
-    let spare_bytes = gauge.free_bytes().saturating_sub(gauge.plan.bytes(Pool::Entry)) as usize;
-    // Replies that share a value take less than their sum.
-    budget.borrowed_bytes.store(wanted_bytes.min(budget.used_bytes()).min(spare_bytes), Relaxed);
+    let (socket, total) =
+        (SockRef::from(client.socket.tcp()), &node.memory.budget.sockets.input_growth_bytes);
+    let old_bytes = INITIAL_INPUT_BYTES + client.input_growth_bytes.load(Relaxed);
+    let growth @ 1.. = socket.recv_buffer_size().unwrap_or(0).saturating_sub(old_bytes) else {
+        return;
+    };
+    if (total.load(Relaxed) + growth) as u64 > node.memory.gauge.plan.memory_bytes / INPUT_DIVISOR {
+        let _unless_closed = socket.set_recv_buffer_size(old_bytes / 2); // Linux doubles it
+    } else {
+        total.fetch_add(growth, Relaxed);
+        client.input_growth_bytes.fetch_add(growth, Relaxed);
+    }
+}
+
+pub fn release(node: &Node, client: &Client) {
+    let bytes = client.input_growth_bytes.swap(0, Relaxed);
+    node.memory.budget.sockets.input_growth_bytes.fetch_sub(bytes, Relaxed);
+}
+
+fn limit(client: &Client, bytes: usize) {
+    limit_unsent_bytes(client.socket.tcp(), (bytes < USUAL_SOCKET_BYTES).then_some(bytes as u32));
+}
+
+/// Passes the output of a stopping server to the kernel, which delivers it after the exit.
+#[derive(Default)]
+pub struct LastOutput {
+    /// The sockets that have their usual size again, and what each has not accepted yet.
+    enlarged: BTreeMap<ClientId, usize>,
+    /// What the kernel needs for those sockets.
+    kernel_bytes: usize,
+}
+
+impl LastOutput {
+    /// Enlarges as many sockets as the memory allows, and fills them. That frees memory for the
+    /// next call. Returns whether the server should wait.
+    pub fn pass_on(&mut self, node: &Node) -> bool {
+        let mut clients = node.clients.all();
+        clients.retain(|it| it.with_connection(|it| it.unsent_bytes() > 0));
+        // Replies go first, because only a listener can resume at another server.
+        clients.sort_by_cached_key(|it| {
+            it.with_connection(|it| (it.is_listener(), it.unsent_bytes()))
+        });
+        mimalloc::collect(true);
+        let free_bytes = (node.memory.gauge.free_bytes() as usize)
+            .saturating_sub(clients.len() * node.memory.budget.sockets.full_bytes());
+        let mut has_progressed = false;
+        for client in clients {
+            let (unsent_bytes, has_feed) =
+                client.with_connection(|it| (it.unsent_bytes(), it.has_feed()));
+            if !self.enlarged.contains_key(&client.id) {
+                let bytes = if has_feed {
+                    USUAL_SOCKET_BYTES
+                } else {
+                    USUAL_SOCKET_BYTES.min(unsent_bytes)
+                };
+                if self.kernel_bytes + bytes > free_bytes {
+                    continue;
+                }
+                self.kernel_bytes += bytes;
+                limit(&client, USUAL_SOCKET_BYTES);
+            }
+            has_progressed |= self.enlarged.insert(client.id, unsent_bytes) != Some(unsent_bytes);
+            client.send_what_fits(&mut Vec::new());
+        }
+        let mut enlarged = self.enlarged.keys().filter_map(|id| node.clients.get(*id));
+        has_progressed || enlarged.any(|client| may_lose_replies(node, &client))
+    }
+}
+
+/// After the exit, the client's next request would make the kernel drop what it has not sent.
+fn may_lose_replies(node: &Node, client: &Client) -> bool {
+    // A socket is writable below half of its limit.
+    limit(client, 2 * node.memory.budget.sockets.full_bytes());
+    let is_behind = !is_writable(client.socket.tcp());
+    limit(client, USUAL_SOCKET_BYTES);
+    is_behind && client.with_connection(|it| it.is_open() && !it.is_listener())
 }

@@ -1,7 +1,8 @@
 //! What a server sends to its listeners takes no memory that the server does not know of.
 
-use std::fs;
+use std::ops::Range;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use super::MIB;
 use super::client::{Outcome, request, request_with};
@@ -9,12 +10,16 @@ use super::dataset::{FILLER_BYTES, set_filler};
 use super::servers::Servers;
 use crate::support::Connection;
 
-fn unsent_kernel_bytes(address: &str) -> usize {
+/// Where a row of /proc/net/tcp has the length of each queue.
+const UNSENT: Range<usize> = 0..8;
+const UNREAD: Range<usize> = 9..17;
+
+fn kernel_bytes(address: &str, queue: &Range<usize>) -> usize {
     let port: u16 = address.rsplit(':').next().and_then(|it| it.parse().ok()).expect("a port");
     let table = fs::read_to_string("/proc/net/tcp").expect("Linux has /proc");
     let rows = table.lines().map(|line| Vec::from_iter(line.split_whitespace()));
     let own = rows.filter(|row| row[1].ends_with(&format!(":{port:04X}")));
-    own.map(|row| usize::from_str_radix(&row[4][..8], 16).expect("a number")).sum()
+    own.map(|row| usize::from_str_radix(&row[4][queue.clone()], 16).expect("a number")).sum()
 }
 
 #[test]
@@ -30,7 +35,7 @@ fn paused_readers_leave_little_in_the_kernel_and_lose_nothing() {
     let paused_at = Instant::now();
     (0..32).for_each(|_| drop(servers.call(1, &format!("PUBLISH news {message}"))));
     servers.wait_for("the readers have paused for longer than the timeout", || {
-        let bytes = unsent_kernel_bytes(&address);
+        let bytes = kernel_bytes(&address, &UNSENT);
         assert!(bytes < 12 * MIB, "the kernel holds {bytes} bytes");
         (paused_at.elapsed() > Duration::from_secs(4)).then_some(())
     });
@@ -70,4 +75,26 @@ fn a_subscribed_feed_copies_a_large_value_once() {
     let write = || servers.pipeline(1, vec![request_with("SET model", [vec![1; 15_000_000]])]);
     servers.wait_for("the value is stored", || (write() == Outcome::Done).then_some(()));
     servers.wait_for("the value is sent", || (sent_bytes() > 20_000_000).then_some(()));
+}
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn busy_writers_leave_little_in_the_kernel() {
+    let servers = Servers::start(1, 128, &[("limits", "request_deadline_ms = 60000")]);
+    let address = servers.cluster.address(1);
+    let pipeline = format!("EXISTS {}\n", "k".repeat(MIB / 32)).repeat(128);
+    let write = |writer: &mut Connection| {
+        writer.send(&pipeline);
+        (0..128).for_each(|_| assert_eq!(writer.line(), ":0"));
+    };
+    let mut writers = Vec::from_iter((0..40).map(|_| Connection::open(&address)));
+    writers.iter_mut().for_each(write); // a buffer grows while the server keeps up
+    thread::scope(|scope| {
+        let threads = Vec::from_iter(writers.iter_mut().map(|it| scope.spawn(|| write(it))));
+        servers.wait_for("the pipelines are answered", || {
+            let bytes = kernel_bytes(&address, &UNREAD);
+            assert!(bytes < 20 * MIB, "the kernel holds {bytes} bytes");
+            threads.iter().all(|it| it.is_finished()).then_some(())
+        });
+    });
 }

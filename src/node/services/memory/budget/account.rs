@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::waiters::{Ticket, Waiters};
 use super::{MemoryBudget, SMALL_CONNECTION_BYTES};
+use crate::node::notifier::Notifier;
 use crate::server::gateway::ClientId;
 
 /// Charges are rounded down to a multiple of this, so ordinary requests write to no shared counter.
@@ -23,6 +24,10 @@ pub struct Account {
     charged_bytes: usize,
     /// `charged_bytes` if the connection is small, and otherwise 0.
     small_bytes: usize,
+    /// This connection's parts of the budget's sums.
+    slow_bytes: usize,
+    unallocated_bytes: usize,
+    full_sockets: usize,
     /// While the connection waits: its place in the queue, and the reservation that it wants.
     wanted: Option<(Ticket, usize)>,
     has_overdraft: bool,
@@ -40,6 +45,9 @@ impl Account {
             shared_bytes: 0,
             charged_bytes: 0,
             small_bytes: 0,
+            slow_bytes: 0,
+            unallocated_bytes: 0,
+            full_sockets: 0,
             wanted: None,
             has_overdraft: false,
             is_long_overdraft: false,
@@ -70,6 +78,16 @@ impl Account {
         self.charge();
     }
 
+    /// Reports how much of the connection's memory only waits for its client.
+    pub fn wait_for_client(&mut self, bytes: usize, is_socket_full: bool) {
+        replace_charge(&self.budget.slow_bytes, &mut self.slow_bytes, bytes);
+        replace_charge(&self.budget.full_sockets, &mut self.full_sockets, is_socket_full.into());
+    }
+
+    pub fn slow_bytes(&self) -> usize {
+        self.slow_bytes
+    }
+
     /// Replaces the reservation by one of `total_bytes`, which includes what is held. If that is
     /// not possible now, the connection has no reservation and waits for [`grant`](Self::grant).
     /// `is_new` says that it has no replies outstanding.
@@ -88,7 +106,7 @@ impl Account {
         }
         self.wanted = Some((ticket, total_bytes));
         if budget.waiting.swap(waiters.len(), Relaxed) == 0 {
-            budget.enforcer.notify();
+            budget.enforcer.iter().for_each(Notifier::notify);
         }
         false
     }
@@ -119,7 +137,7 @@ impl Account {
     ///    are sent, and that work is over ([`end_overdraft`](Self::end_overdraft)).
     ///
     /// If it ended sooner, it would pass from one connection to the next, each leaving more memory
-    /// held. A holder that stalls is evicted.
+    /// held. A holder that stalls borrows its memory instead, or is evicted.
     pub fn grant(&mut self) -> bool {
         let Some((_, total_bytes)) = self.wanted else { return true };
         let budget = Arc::clone(&self.budget);
@@ -161,7 +179,9 @@ impl Account {
 
     /// Whether the budget knows nothing of this connection: no charge, reservation or wait.
     pub fn is_unused(&self) -> bool {
-        self.charged_bytes + self.reserved_bytes == 0 && !self.is_waiting() && !self.has_overdraft
+        self.charged_bytes + self.reserved_bytes + self.slow_bytes + self.full_sockets == 0
+            && !self.is_waiting()
+            && !self.has_overdraft
     }
 
     /// Whether this is the one connection that may exceed the budget.
@@ -177,8 +197,13 @@ impl Account {
 
     /// Lets another connection have the overdraft, unless a reservation is still in use.
     pub fn end_overdraft(&mut self) {
-        if self.has_overdraft && self.reserved_bytes == 0 {
-            self.has_overdraft = false;
+        if self.reserved_bytes == 0 {
+            self.revoke_overdraft();
+        }
+    }
+
+    pub fn revoke_overdraft(&mut self) {
+        if std::mem::take(&mut self.has_overdraft) {
             if std::mem::take(&mut self.is_long_overdraft) {
                 self.budget.waiters.lock().end_long_turn();
             }
@@ -219,6 +244,8 @@ impl Account {
         let small_bytes = if self.is_small(bytes) { bytes } else { 0 };
         replace_charge(&self.budget.used_bytes, &mut self.charged_bytes, bytes);
         replace_charge(&self.budget.small_bytes, &mut self.small_bytes, small_bytes);
+        let unallocated = bytes.saturating_sub(self.held_bytes);
+        replace_charge(&self.budget.unallocated_bytes, &mut self.unallocated_bytes, unallocated);
     }
 }
 
@@ -233,6 +260,7 @@ fn replace_charge(total: &AtomicUsize, charged_bytes: &mut usize, bytes: usize) 
 impl Drop for Account {
     fn drop(&mut self) {
         self.stop_waiting();
+        self.wait_for_client(0, false);
         self.held_bytes = 0;
         self.release();
         self.end_overdraft();

@@ -14,8 +14,9 @@
 //! - Stored values in replies are charged when they arrive, without a reservation. The
 //!   read window of the [reply queue](crate::node::client::reply_queue)
 //!   limits how many arrive at once.
-//! - The thread `client-memory` serves the waiting connections, and evicts those that hold memory
-//!   without making progress.
+//! - What only waits for a slow client does not count, as far as it can be [borrowed](borrowing).
+//! - The thread `client-memory` serves the waiting connections, and evicts those that hold counted
+//!   memory without making progress.
 //!
 //! A request that gets no memory before its deadline is refused. If unread replies still threaten
 //! the server, [`pressure`](super::pressure) stops the applier.
@@ -25,6 +26,7 @@
 //! at once, at some cost in speed.
 
 pub mod account;
+mod borrowing;
 #[cfg(test)]
 mod tests;
 mod waiters;
@@ -40,6 +42,8 @@ use parking_lot::Mutex;
 pub use self::account::Account;
 use self::waiters::Waiters;
 use super::gauge::Gauge;
+use super::shares::PoolLimit;
+use super::socket_buffers::SocketBuffers;
 use crate::kv::bytes::Bytes;
 use crate::node::notifier::Notifier;
 use crate::server::gateway::ClientId;
@@ -52,11 +56,26 @@ const SMALL_CONNECTION_BYTES: usize = 1024 * 1024;
 /// store.
 const REQUEST_COPIES: u64 = 3;
 
+#[derive(Default)]
 pub struct MemoryBudget {
     pub limit_bytes: usize,
+    /// The limit is a setting, or the system cannot tell what is spare.
+    pub is_explicit: bool,
+    pool: PoolLimit,
+    /// The limit, plus what may be borrowed.
+    allowed_bytes: AtomicUsize,
+    recalled_bytes: AtomicU64,
     used_bytes: AtomicUsize,
     /// The part of `used_bytes` that is charged to small connections.
     small_bytes: AtomicUsize,
+    /// What waits for slow clients. A shared value counts for each of them.
+    slow_bytes: AtomicUsize,
+    /// The part of `used_bytes` that is only reserved.
+    unallocated_bytes: AtomicUsize,
+    full_sockets: AtomicUsize,
+    /// The most since borrowing began, because the kernel keeps the output of an evicted client.
+    most_full_sockets: AtomicUsize,
+    pub sockets: SocketBuffers,
     /// Locked after a connection and the change buffer, never before them.
     waiters: Mutex<Waiters>,
     /// The length of `waiters`, for reading without the lock.
@@ -65,13 +84,8 @@ pub struct MemoryBudget {
     /// How many [`ChargedValue`]s exist for each address and length.
     values: Mutex<HashMap<(usize, usize), usize>>,
     evictions: AtomicU64,
-    /// How much less than usual each socket accepts. A slow reader may leave that much more here.
-    pub withheld_socket_bytes: AtomicUsize,
-    /// The part of `used_bytes` that does not count against the limit; see
-    /// [`lend`](super::socket_buffers::lend).
-    pub borrowed_bytes: AtomicUsize,
     /// Wakes the thread `client-memory`.
-    enforcer: Notifier,
+    enforcer: Option<Notifier>,
     /// `None` in tests of the budget alone.
     gauge: Option<Arc<Gauge>>,
 }
@@ -79,30 +93,25 @@ pub struct MemoryBudget {
 impl MemoryBudget {
     /// An unused budget. `enforcer` is notified when a connection begins to wait.
     pub fn new(
-        limit_bytes: usize,
+        pool: PoolLimit,
+        is_explicit: bool,
         enforcer: Notifier,
-        gauge: Option<Arc<Gauge>>,
+        gauge: &Arc<Gauge>,
     ) -> Arc<MemoryBudget> {
-        Arc::new(MemoryBudget {
-            limit_bytes,
-            withheld_socket_bytes: AtomicUsize::new(0),
-            borrowed_bytes: AtomicUsize::new(0),
-            used_bytes: AtomicUsize::new(0),
-            small_bytes: AtomicUsize::new(0),
-            waiters: Mutex::default(),
-            waiting: AtomicUsize::new(0),
-            is_overdrawn: AtomicBool::new(false),
-            values: Mutex::default(),
-            evictions: AtomicU64::new(0),
-            enforcer,
-            gauge,
-        })
+        let budget = MemoryBudget::with_limit(pool.share_bytes);
+        let is_explicit = is_explicit || !gauge.is_measuring();
+        let (enforcer, gauge) = (Some(enforcer), Some(Arc::clone(gauge)));
+        Arc::new(MemoryBudget { pool, is_explicit, enforcer, gauge, ..budget })
+    }
+
+    fn with_limit(limit_bytes: usize) -> MemoryBudget {
+        MemoryBudget { limit_bytes, allowed_bytes: limit_bytes.into(), ..MemoryBudget::default() }
     }
 
     /// A budget for tests that do not concern memory.
     #[cfg(test)]
     pub fn unlimited() -> Arc<MemoryBudget> {
-        MemoryBudget::new(usize::MAX, crate::node::notifier::notifier().0, None)
+        Arc::new(MemoryBudget::with_limit(usize::MAX))
     }
 
     /// The part of the budget that large connections cannot reserve.
@@ -120,25 +129,27 @@ impl MemoryBudget {
         self.used_bytes.load(Relaxed)
     }
 
-    /// What counts against the limit.
-    pub fn counted_bytes(&self) -> usize {
-        self.used_bytes().saturating_sub(self.borrowed_bytes.load(Relaxed))
-    }
-
     pub fn waiting(&self) -> usize {
         self.waiting.load(Relaxed)
     }
 
     /// Whether a connection may grow by `bytes` without a reservation.
     pub fn is_plentiful(&self, bytes: usize) -> bool {
-        self.counted_bytes().saturating_add(bytes) <= self.limit_bytes / 4
+        let is_little =
+            |held_bytes: usize| held_bytes.saturating_add(bytes) <= self.limit_bytes / 4;
+        is_little(self.used_bytes()) || is_little(self.counted_bytes())
     }
 
     /// Whether the server has memory for the copies of a request, which the budget does not cover.
     /// Those of a small request fit in the pool of the log.
     pub fn has_memory_for_copies(&self, request_bytes: usize) -> bool {
-        let fits = |gauge: &Arc<Gauge>| gauge.admits_large(REQUEST_COPIES * request_bytes as u64);
-        request_bytes <= self.limit_bytes / 4 || self.gauge.as_ref().is_none_or(fits)
+        let bytes = REQUEST_COPIES * request_bytes as u64;
+        let fits = request_bytes <= self.limit_bytes / 4
+            || self.gauge.as_ref().is_none_or(|gauge| gauge.admits_large(bytes));
+        if !fits {
+            self.recall(bytes);
+        }
+        fits
     }
 
     /// Whether a reservation may well fail, so that sockets must be read in small steps.
@@ -146,9 +157,18 @@ impl MemoryBudget {
         self.counted_bytes() > self.limit_bytes / 4 * 3 || self.waiting() > 0
     }
 
+    /// Whether the connections hold enough that they must be watched.
+    pub fn needs_enforcer(&self) -> bool {
+        self.used_bytes() > self.limit_bytes / 4 || self.waiting() > 0
+    }
+
+    pub fn is_exceeded(&self) -> bool {
+        self.counted_bytes() > self.limit_bytes
+    }
+
     /// Whether memory must be freed.
     pub fn is_exhausted(&self) -> bool {
-        self.counted_bytes() > self.limit_bytes || self.waiting() > 0
+        self.is_exceeded() || self.waiting() > 0
     }
 
     /// Whether more is used than the overdraft and a burst of replies explain.

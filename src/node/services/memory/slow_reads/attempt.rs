@@ -122,15 +122,16 @@ impl Attempt {
     fn run_with_restarts(self: &Rc<Self>, read: &Read) -> Result<Reply, Stop> {
         let (node, gauge) = (&self.node, &self.node.memory.gauge);
         for restarts in 0..=RESTARTS_MAX {
-            if restarts > 0 {
-                self.prepare_restart();
-            }
+            // A read that keeps failing may need much more than it has got so far.
+            let wanted_bytes = match restarts {
+                0 => gauge.plan.bytes(Pool::Process),
+                _ => self.prepare_restart() << restarts,
+            };
+            pressure::wait_while(node, || pressure::recall_from_clients(node, wanted_bytes));
             if restarts == RESTARTS_MAX {
                 let ms = node.config.limits.request_deadline_ms / LAST_START_DEADLINE_DIVISOR;
                 self.ignores_recalls_until.set(Some(clock::now() + Duration::from_millis(ms)));
             }
-            let is_short = || restarts > 0 || gauge.is_short_for(Pool::Entry);
-            pressure::wait_while(node, || is_short() && pressure::has_unread_excess(node));
             self.check(0)?;
             let reply = read.query.run(Rc::clone(self) as Rc<dyn Supervisor>);
             match self.progress.stop.take() {
@@ -143,14 +144,15 @@ impl Attempt {
         Err(Stop::Memory)
     }
 
-    /// Waits until this read is the only large one.
-    fn prepare_restart(&self) {
+    /// Waits until this read is the only large one. Returns what it had been charged.
+    fn prepare_restart(&self) -> u64 {
         let (memory, wanted_bytes) = (&self.node.memory, self.release());
         let has_others = || memory.slow_reads.charged_bytes() > self.floor_bytes();
         memory.slow_reads.limit.report_full();
         pressure::wait_while(&self.node, || !self.take_overdraft() || has_others());
         memory.gauge.demand(wanted_bytes.saturating_add(memory.gauge.plan.bytes(Pool::Entry)));
         thread::sleep(RESTART_PAUSE);
+        wanted_bytes
     }
 
     fn check(&self, visits: usize) -> Result<(), Stop> {
