@@ -179,12 +179,12 @@ impl Connection {
         self.unsent_bytes().max(self.memory.account.slow_bytes())
     }
 
-    /// Whether the client must read before more of its requests are executed. Such a connection
-    /// does not queue for memory, so no client is evicted for its sake.
+    /// Whether the client must read before more of its requests are executed, because the others
+    /// hold much too. It then does not queue for memory, so no client is evicted for its sake.
     fn must_read_first(&self) -> bool {
         let (budget, unsent_bytes) = (self.replies.budget(), self.unsent_bytes());
         let has_memory = || {
-            budget.used_bytes() <= budget.limit_bytes / 4 * 3
+            budget.used_bytes().saturating_sub(self.total_bytes()) <= budget.limit_bytes / 2
                 || !budget.is_explicit && budget.lends_for_more(unsent_bytes)
         };
         // A client that sends everything before it reads must be able to finish.
