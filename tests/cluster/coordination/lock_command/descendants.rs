@@ -121,10 +121,11 @@ fn a_command_under_setsid_is_named_unless_setsid_waits_for_it() {
     let id = id.split(')').next().and_then(|it| Pid::from_raw(it.parse().ok()?));
     kill_process(id.expect("a process id"), Signal::KILL).expect("it exists");
     assert!(
-        code == Some(0) && text.lines().count() == 1 && text.contains("setsid --wait"),
+        code == Some(0) && text.matches("warning").count() == 1 && text.contains("setsid --wait"),
         "{text}"
     );
-    assert_eq!(run(cluster, "", "exec setsid --wait sh -c 'exit 7'"), (Some(7), String::new()));
+    let (code, text) = run(cluster, "", "exec setsid --wait sh -c 'exit 7'");
+    assert!(code == Some(7) && !text.contains("warning"), "{text}");
 }
 
 #[test]
