@@ -37,7 +37,7 @@ soak slow               the real-process tests that wait long or overload the ma
 soak secure             the real-process fault tests with TLS and a password
 soak old-builds         builds every release (needs the git history)
 soak upgrade            rolling upgrades from every release, under load
-soak released           what the last two releases served, this build serves alike
+soak released           what the releases since 0.1.4 served, this build serves alike
 soak memory-small       random loads on servers of 128 and 256 MiB
 soak memory-large       random loads on servers of 2 GiB (needs 8 GiB)
 soak memory-ulimit      the tests of the memory plan under a resource limit

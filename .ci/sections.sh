@@ -116,6 +116,7 @@ run_external_redis() {
     external redis/importing.py
     external redis/dump.py
     external redis/ports.py
+    external redis/released_loads.py --known
 }
 
 run_external_failures() { external failures/run.py; }
@@ -227,6 +228,7 @@ run_upgrade() {
 run_released() {
     run_old_builds
     external redis/released.py
+    external redis/released_loads.py
 }
 
 memory_tests() { cluster_tests --nocapture --test-threads 1 "$@"; }

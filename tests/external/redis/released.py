@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What one of the last two releases served, the new build serves with the same reply or exit code.
+"""What a release from 0.1.4 on has served, the new build serves with the same reply or exit code.
 
 Each binary gets the same seeded work, one request at a time, on a small and on a large server.
 `.ci/soak old-builds` builds the releases, and RAFT_CLUSTER_BINARY names the new build.
@@ -8,6 +8,7 @@ Each binary gets the same seeded work, one request at a time, on a small and on 
 import argparse
 import contextlib
 import hashlib
+import itertools
 import os
 import random
 import re
@@ -185,7 +186,8 @@ PARTS += [Run.paused_readers]
 
 
 def releases():
-    lines = (servers.ROOT / "tests/data/releases.txt").read_text().splitlines()[-2:]
+    lines = (servers.ROOT / "tests/data/releases.txt").read_text().splitlines()
+    lines = itertools.dropwhile(lambda it: " 0.1.4 " not in it, lines)
     return [(it[1], servers.TARGET / "released" / it[0]) for it in map(str.split, lines)]
 
 
