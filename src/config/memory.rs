@@ -156,7 +156,7 @@ impl WhenFull {
 }
 
 /// The limit of each pool on one server.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MemoryPlan {
     /// The server's memory.
     pub(crate) memory_bytes: u64,
@@ -193,14 +193,8 @@ impl MemoryPlan {
         plan
     }
 
-    fn by_default(memory_bytes: u64) -> MemoryPlan {
-        let limits = [0; TABLE.len()];
-        let mut plan = MemoryPlan {
-            memory_bytes,
-            limits,
-            log: LogShares::default(),
-            has_fixed_history: false,
-        };
+    pub(crate) fn by_default(memory_bytes: u64) -> MemoryPlan {
+        let mut plan = MemoryPlan { memory_bytes, ..MemoryPlan::default() };
         let mut rest_bytes = memory_bytes;
         for (pool, _, share, floor, ceiling, _) in TABLE {
             let bytes = match share {

@@ -15,10 +15,11 @@ use super::events::Applied;
 use super::ext::feed;
 use super::ext::replay::BatchTimer;
 use super::probe::Observation;
+use super::services::memory::loading::Loader;
 use super::services::memory::{loading, pressure};
 use super::shared_server::ApplyBatch;
 use crate::kv::{ReadClock, StateMachine};
-use crate::raft::types::Index;
+use crate::raft::types::{Index, SnapshotId};
 use crate::server::ApplyLimits;
 use crate::server::apply::{Task, split_after_hash};
 use crate::server::executed::Executed;
@@ -36,8 +37,8 @@ pub fn execute(node: &Node, batch: ApplyBatch, may_wait: bool, wake: &dyn Fn(&[A
     let mut execution = Execution::begin(node, batch, wake);
     loop {
         if may_wait {
-            let is_simple = execution.is_simple;
-            execution.untimed(|| pressure::wait_while(node, || events::must_wait(node, is_simple)));
+            let must_wait = execution.wait_condition();
+            execution.untimed(|| pressure::wait_while(node, || must_wait(node)));
         }
         if execution.run_part(node, wake) {
             break;
@@ -51,7 +52,9 @@ pub struct Execution {
     clock: ReadClock,
     compacted_index: Index,
     /// The batch has only reads and short commands.
-    is_simple: bool,
+    pub is_simple: bool,
+    /// The batch begins with this snapshot, which must be loaded in place of the old state.
+    pub unloaded: Option<(SnapshotId, Loader)>,
     timer: Option<BatchTimer>,
 }
 
@@ -64,17 +67,27 @@ impl Execution {
         }
         let is_simple = tasks.iter().all(|task| task.reader().is_some() || task.is_short());
         let timer = (!is_simple).then(|| node.replay.time_batch(&tasks));
-        Execution { tasks: tasks.into(), clock, compacted_index, is_simple, timer }
+        let unloaded = match tasks.first() {
+            Some(&Task::Restore(snapshot)) => node.snapshot_handoff.take_unloaded(snapshot),
+            _ => None,
+        };
+        Execution { tasks: tasks.into(), clock, compacted_index, is_simple, unloaded, timer }
+    }
+
+    /// The next part must wait while the result returns `true`.
+    pub fn wait_condition(&self) -> impl Fn(&Node) -> bool + use<> {
+        let (is_simple, replaces_state) = (self.is_simple, self.unloaded.is_some());
+        move |node| {
+            events::must_wait(node, is_simple) || replaces_state && loading::must_await_views(node)
+        }
     }
 
     /// A snapshot is always the first task of its batch, so it is restored under the same lock.
     fn lock_machine<'a>(&mut self, node: &'a Node) -> MutexGuard<'a, StateMachine> {
-        if let Some(&Task::Restore(snapshot)) = self.tasks.front()
-            && let Some(file) = node.snapshot_handoff.take_unloaded(snapshot)
-        {
-            return self.untimed(|| loading::replace_state(node, &file));
+        match self.unloaded.take() {
+            Some((id, loader)) => self.untimed(|| loading::replace_state(node, id, loader)),
+            None => node.state_machine.lock(),
         }
-        node.state_machine.lock()
     }
 
     /// Does something that must not make the batch's commands look slow.
@@ -88,7 +101,7 @@ impl Execution {
     /// Executes the next tasks, and passes on their answers. Returns whether they were the last.
     pub fn run_part(&mut self, node: &Node, wake: &dyn Fn(&[Arc<Client>])) -> bool {
         let mut machine = self.lock_machine(node);
-        let Execution { ref mut tasks, clock, compacted_index, is_simple, timer } = *self;
+        let Execution { ref mut tasks, clock, compacted_index, is_simple, timer, .. } = *self;
         let reply_bytes_max = node.config.limits.reply_bytes;
         let limits = ApplyLimits { reply_bytes_max, ..ApplyLimits::default() };
 

@@ -27,7 +27,6 @@ pub mod socket;
 
 pub use self::answer::to_reply;
 pub use self::connection::login::LoginVerdict;
-pub use self::connection::memory::Stall;
 pub use self::connection::{Connection, DriverAction, Submission, TurnReport};
 pub use self::handle::{Client, Flushed, wake_all};
 pub use self::ids::ClientIds;

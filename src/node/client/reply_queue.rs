@@ -286,11 +286,8 @@ impl ReplyQueue {
             BacklogLimit::Share(bytes) => (SUBSCRIBER_BACKLOG_BYTES_MAX, bytes),
             BacklogLimit::Fixed(bytes) => (bytes, bytes),
         };
-        let fair_bytes = fair_bytes.min(budget.limit_bytes);
-        let counted_bytes = bytes.saturating_sub(budget.slow_reply_bytes_max());
         bytes > bytes_max + budget.sockets.shortfall_bytes()
-            || counted_bytes > if budget.is_exceeded() { fair_bytes } else { budget.limit_bytes }
-            || bytes > fair_bytes && budget.lacks_memory_for(0)
+            || budget.drops_listener(bytes, fair_bytes)
     }
 
     pub fn budget(&self) -> &Arc<MemoryBudget> {

@@ -13,17 +13,16 @@ use crate::kv::store::Garbage;
 use crate::node::notifier::Notifier;
 use crate::node::services::memory::Memory;
 use crate::node::services::memory::gauge::Gauge;
+use crate::node::services::memory::loading::Loader;
 use crate::node::services::memory::reclaimer::Reclaimer;
 use crate::raft::types::SnapshotId;
 use crate::server::{LocalHandoff, SnapshotHandoff};
-use crate::storage::disk::RealDisk;
-use crate::storage::snapshot::SnapshotFile;
 
 /// A thread-safe [`LocalHandoff`].
 pub struct SharedHandoff {
     states: Mutex<LocalHandoff>,
     /// Installed snapshots that the applier must load itself, oldest first.
-    unloaded: Mutex<Vec<SnapshotFile<RealDisk>>>,
+    unloaded: Mutex<Vec<(SnapshotId, Loader)>>,
     snapshotter: Notifier,
     reclaimer: Reclaimer,
     gauge: Arc<Gauge>,
@@ -52,15 +51,15 @@ impl SharedHandoff {
     }
 
     /// Leaves a file in place of a state. This must happen before the applier gets its next batch.
-    pub fn put_unloaded(&self, file: SnapshotFile<RealDisk>) {
-        self.unloaded.lock().push(file);
+    pub(crate) fn put_unloaded(&self, snapshot: SnapshotId, loader: Loader) {
+        self.unloaded.lock().push((snapshot, loader));
     }
 
     /// Also drops the older files, which the applier has skipped.
-    pub fn take_unloaded(&self, snapshot: SnapshotId) -> Option<SnapshotFile<RealDisk>> {
+    pub(crate) fn take_unloaded(&self, snapshot: SnapshotId) -> Option<(SnapshotId, Loader)> {
         let mut files = self.unloaded.lock();
-        let due = files.extract_if(.., |file| file.id().last.index <= snapshot.last.index);
-        due.last().filter(|file| file.id() == snapshot)
+        let due = files.extract_if(.., |(id, _)| id.last.index <= snapshot.last.index);
+        due.last().filter(|(id, _)| *id == snapshot)
     }
 
     /// Drops the state of the last `put_restored`, because the core did not need the snapshot.

@@ -129,7 +129,8 @@ impl Snapshotter<'_> {
         let (is_needed, in_use) = node.server.update(|server| {
             let is_needed = server.snapshot_installed(transfer, id, members, file.length_bytes());
             if is_needed && !is_loaded {
-                node.snapshot_handoff.put_unloaded(file);
+                node.snapshot_handoff
+                    .put_unloaded(id, Box::new(move |it| loading::load(it, &file)));
             }
             (is_needed, server.raft().snapshots_in_use())
         });

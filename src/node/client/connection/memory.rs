@@ -14,6 +14,7 @@ use crate::node::client::connection::requests::NoRequest;
 use crate::node::client::connection::{Connection, Phase};
 use crate::node::services::memory::budget::account::CHARGE_UNIT_BYTES;
 use crate::node::services::memory::budget::{Account, MemoryBudget};
+use crate::node::services::memory::policy::eviction::Stall;
 use crate::protocol::session::Incoming;
 use crate::server::gateway::{ClientId, Slot};
 
@@ -126,29 +127,12 @@ impl MemoryUse {
     }
 }
 
-/// A connection that holds memory and waits for its client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stall {
-    /// What it holds or has reserved, including values that other connections may share.
-    pub bytes: usize,
-    /// The part of `bytes` that may be borrowed.
-    pub slow_bytes: usize,
-    /// For how long it has been seen to make no progress.
-    pub duration: Duration,
-    /// It waits for the client to read, and not to send.
-    pub has_unread_replies: bool,
-    /// It also waits for a reservation.
-    pub is_waiting: bool,
-    /// It keeps other connections from getting the overdraft.
-    pub has_overdraft: bool,
-}
-
 impl Connection {
     /// Reports to the budget what the connection holds, unless that is too little to be charged.
     pub fn charge_memory(&mut self) {
         if self.memory.uses_budget
             || self.phase != Phase::Open
-            || self.held_bytes() >= CHARGE_UNIT_BYTES
+            || self.held_bytes() + self.replies.shared_bytes() >= CHARGE_UNIT_BYTES
         {
             self.update_account();
         }
@@ -174,9 +158,8 @@ impl Connection {
         self.unsent_bytes() < self.replies.budget().sockets.shortfall_bytes()
     }
 
-    /// The memory that only the client can free, by reading or by completing its request.
-    pub fn bytes_awaiting_client(&self) -> usize {
-        self.unsent_bytes().max(self.memory.account.slow_bytes())
+    pub fn account(&mut self) -> &mut Account {
+        &mut self.memory.account
     }
 
     /// Whether the client must read before more of its requests are executed, because the others
@@ -185,7 +168,7 @@ impl Connection {
         let (budget, unsent_bytes) = (self.replies.budget(), self.unsent_bytes());
         let has_memory = || {
             budget.used_bytes().saturating_sub(self.total_bytes()) <= budget.limit_bytes / 2
-                || !budget.is_explicit && budget.lends_for_more(unsent_bytes)
+                || budget.lends_freely() && budget.lends_for_more(unsent_bytes)
         };
         // A client that sends everything before it reads must be able to finish.
         let has_much_input = || {
@@ -410,7 +393,11 @@ impl Connection {
         self.memory.account.hold(self.held_bytes(), self.replies.shared_bytes());
         self.memory.is_client_behind &= self.replies.unsent_bytes() > 0;
         self.memory.has_client_paused &= self.memory.transferred_bytes < PROGRESS_BYTES_MAX;
-        self.memory.account.wait_for_client(self.slow_bytes(), self.memory.is_client_behind);
+        self.memory.account.wait_for_client(
+            self.slow_bytes(),
+            self.unsent_bytes(),
+            self.memory.is_client_behind,
+        );
     }
 
     /// What the connection holds or has reserved, including values that others may share.
@@ -421,7 +408,7 @@ impl Connection {
     /// The part of that memory which only waits for the client, and may be borrowed.
     fn slow_bytes(&self) -> usize {
         let (budget, output) = (self.replies.budget(), &self.replies.output);
-        if self.memory.has_client_paused && !budget.is_explicit {
+        if self.memory.has_client_paused && budget.lends_freely() {
             self.total_bytes()
         } else if self.memory.is_client_behind {
             (output.held_bytes() + output.shared_bytes()).min(budget.slow_reply_bytes_max())
@@ -436,20 +423,6 @@ impl Connection {
             self.report_held();
             self.memory.account.release();
         }
-    }
-
-    /// See [`Account::grant_if_free`]. The caller then wakes the driver.
-    pub fn grant_free_reservation(&mut self) -> bool {
-        self.memory.account.grant_if_free()
-    }
-
-    /// See [`Account::grant`]. The caller then wakes the driver.
-    pub fn grant_reservation(&mut self) -> bool {
-        self.memory.account.grant()
-    }
-
-    pub fn revoke_overdraft(&mut self) {
-        self.memory.account.revoke_overdraft();
     }
 
     /// A limit on the size of the next read, if the budget or the lack of a user requires one.

@@ -192,7 +192,7 @@ impl<F: Fn() -> bool> DiskReader for ThrottledFile<'_, F> {
         let gauge = &self.node.memory.gauge;
         if !(self.is_in_use)() {
             return Err(io::Error::other("the file is obsolete"));
-        } else if gauge.snapshots.is_running() && gauge.is_short_for(Pool::Entry) {
+        } else if gauge.snapshots.is_running() && gauge.measure().is_short_for(Pool::Entry) {
             // The scrub holds a whole batch or frame. It leaves that memory to the snapshot, which
             // will replace most of these files anyway.
             return Err(Errno::NOMEM.into());

@@ -86,7 +86,8 @@ fn run(node: &Node, opened: &Receiver<View>) {
         while !views.is_empty() {
             thread::sleep(CHECK_INTERVAL);
             views.extend(opened.try_iter().map(with_limit));
-            let (is_short, used_bytes) = (gauge.is_short_for(Pool::Entry), gauge.used_bytes());
+            let (is_short, used_bytes) =
+                (gauge.measure().is_short_for(Pool::Entry), gauge.used_bytes());
             let must_go = |(view, bytes_max): &mut (View, u64)| {
                 Arc::strong_count(view) == 1 || is_short && used_bytes > *bytes_max
             };

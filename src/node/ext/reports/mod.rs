@@ -39,7 +39,7 @@ pub fn memory_pools(node: &Node, server: memory::ServerBytes) -> Vec<memory::Poo
         Pool::Entry => gauge.entry.grown_bytes(gauge),
         Pool::Clients => memory.budget.used_bytes() as u64,
         Pool::Process => 0,
-        Pool::Connections => memory::pressure::connection_bytes(node),
+        Pool::Connections => gauge.connection_bytes(node.clients.count()),
         Pool::Log => server.log_bytes,
         Pool::Changes => node.feed.buffer.bytes() as u64,
         Pool::SlowReads => memory.slow_reads.charged_bytes(),

@@ -1,9 +1,5 @@
-//! Decides when the store is defragmented, and refuses growth if that does not help.
-//!
-//! A page of the allocator holds values of one size, and stays resident while any of them lives.
-//! When sizes drift, a few survivors keep many pages, which no pool counts. A *pass* copies all
-//! values in small steps, on the reclaimer's thread. What is still uncounted afterwards is the
-//! *baseline*. Only growth beyond it starts another pass, unless a slow read has shared the values.
+//! Copies the store's values out of sparse pages, on the reclaimer's thread, when the
+//! [policy](super::policy::fragmentation) says so.
 
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
@@ -15,6 +11,7 @@ use parking_lot::MutexGuard;
 
 use super::ServerBytes;
 use super::gauge::Gauge;
+use super::policy::fragmentation::{BACKOFF_FACTOR, Fragmentation, least_gain_bytes};
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::store::DefragmentCursor;
@@ -35,17 +32,8 @@ const CHECK_ENTRIES: u64 = 32;
 const STEP_BYTES: usize = 256 * 1024;
 const STEP_PAUSE: Duration = Duration::from_micros(500);
 
-/// A pass must stand to gain this fraction of the store or of the memory, and at least the minimum.
-const GAIN_DIVISOR: u64 = 4;
-const GAIN_MEMORY_DIVISOR: u64 = 12;
-const GAIN_BYTES_MIN: u64 = 8 << 20;
-
-/// Unless memory is short, a pass is followed by a pause of this many times its copying time.
-const BACKOFF_FACTOR: u32 = 10;
-
-/// Growth is refused once memory has been short for this long, with this fraction of it uncounted.
-const REFUSAL_DELAY: Duration = Duration::from_secs(2);
-const REFUSAL_DIVISOR: u64 = 4;
+/// A start frees its empty pages after copying this much.
+const START_STEP_BYTES: usize = 4 << 20;
 
 /// What other threads share with the defragmenter.
 #[derive(Default)]
@@ -88,7 +76,7 @@ impl Defragmenter {
 /// Never returns. `pause` does the thread's other work for the given time.
 pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
     let (shared, gauge) = (&node.memory.defragmenter, &node.memory.gauge);
-    let (mut baseline_bytes, mut next_pass, mut healthy_at) = (0, Instant::now(), Instant::now());
+    let mut state = Fragmentation::default();
     loop {
         pause(CHECK_INTERVAL);
         mimalloc::collect(false); // an idle allocator returns no pages by itself
@@ -97,51 +85,32 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
             let pools = (node.memory.count_pools)(node, server);
             [Pool::Process, Pool::SlowReads].map(|pool| pools[pool as usize].used_bytes)
         };
-        let [uncounted_bytes, read_bytes] = count();
-        // A snapshot is charged with all growth, and a slow read in advance. Both hide
-        // fragmentation.
-        if !gauge.snapshots.is_running() {
-            baseline_bytes = (uncounted_bytes + read_bytes).min(baseline_bytes);
-        }
-
-        let is_fragmented = baseline_bytes > gauge.plan.memory_bytes / REFUSAL_DIVISOR;
-        let now = Instant::now();
-        if !is_fragmented || !gauge.is_short_for(Pool::Process) {
-            healthy_at = now;
-        }
-        let refuses = now - healthy_at > REFUSAL_DELAY;
+        let (counts @ [uncounted_bytes, _], memory, now) =
+            (count(), gauge.measure(), Instant::now());
+        let refuses = state.observe(&memory, counts, now);
         shared.refuses_growth.store(refuses, Relaxed);
         node.overload.own.lock().is_out_of_memory = refuses;
 
-        let gain_bytes = least_gain_bytes(gauge, server.store_bytes);
+        let is_due = |bytes| state.is_pass_due(&memory, bytes, server.store_bytes, now);
         // Pages that have just been freed need no pass.
-        let stays_uncounted = || {
+        let stays_due = || {
             mimalloc::collect(true);
-            let [bytes, _] = count();
-            bytes > baseline_bytes + gain_bytes
+            is_due(count()[0])
         };
-        let is_due = uncounted_bytes > baseline_bytes + gain_bytes
-            && (now >= next_pass || gauge.is_short_for(Pool::Entry))
-            && stays_uncounted();
-        if shared.is_requested.swap(false, Relaxed) || is_due {
-            let (copying_time, met_slow_read) = run_pass(node, gain_bytes / 2, pause);
-            next_pass = Instant::now() + copying_time * BACKOFF_FACTOR;
-            healthy_at += now.elapsed();
+        if shared.is_requested.swap(false, Relaxed) || is_due(uncounted_bytes) && stays_due() {
+            let collect_bytes = least_gain_bytes(&memory, server.store_bytes) / 2;
+            let (copying_time, met_slow_read) = run_pass(node, collect_bytes, pause);
+            state.end_pass([now, Instant::now()], copying_time);
             if met_slow_read {
                 // The pass has skipped what the read shares, so it will be repeated.
                 pause(copying_time * BACKOFF_FACTOR);
             } else {
-                baseline_bytes = uncounted_bytes; // the next check lowers it by what was freed
+                state.baseline_bytes = uncounted_bytes; // the next check deducts what was freed
             }
-        } else if !gauge.is_short_for(Pool::Entry) {
+        } else if !memory.is_short_for(Pool::Entry) {
             wait_for_change(node, pause);
         }
     }
-}
-
-fn least_gain_bytes(gauge: &Gauge, store_bytes: u64) -> u64 {
-    let of_memory = gauge.plan.memory_bytes / GAIN_MEMORY_DIVISOR;
-    (store_bytes / GAIN_DIVISOR).min(of_memory).max(GAIN_BYTES_MIN)
 }
 
 /// Defragments during a start, which applies the journal before the reclaimer exists. Call the
@@ -161,11 +130,12 @@ pub fn during_start(gauge: Gauge) -> impl FnMut(&mut StateMachine) {
             mimalloc::collect(true);
             uncounted_bytes()
         };
-        let (bytes, gain_bytes) = (uncounted_bytes(), least_gain_bytes(&gauge, store_bytes));
+        let (bytes, gain_bytes) =
+            (uncounted_bytes(), least_gain_bytes(&gauge.measure(), store_bytes));
         baseline_bytes = baseline_bytes.min(bytes);
         if bytes > baseline_bytes + gain_bytes && after_collecting() > baseline_bytes + gain_bytes {
             let mut cursor = DefragmentCursor::default();
-            while !machine.defragment(&mut cursor, GAIN_BYTES_MIN as usize / 2) {
+            while !machine.defragment(&mut cursor, START_STEP_BYTES) {
                 mimalloc::collect(true);
             }
             baseline_bytes = after_collecting();
@@ -187,7 +157,7 @@ fn run_pass(node: &Node, collect_bytes: u64, pause: &dyn Fn(Duration)) -> (Durat
     let (memory, gauge) = (&node.memory, &node.memory.gauge);
     // Copies take memory before their old pages are empty. They may use half of the margin.
     let used_bytes_max =
-        gauge.used_bytes() + gauge.free_bytes() + gauge.plan.bytes(Pool::Process) / 2;
+        gauge.used_bytes() + gauge.measure().free_bytes() + gauge.plan.bytes(Pool::Process) / 2;
     let (mut cursor, mut copying_time) = (DefragmentCursor::default(), Duration::ZERO);
     let (mut is_complete, mut met_slow_read) = (false, false);
     gauge.is_defragmenting.store(true, Relaxed);
@@ -197,7 +167,7 @@ fn run_pass(node: &Node, collect_bytes: u64, pause: &dyn Fn(Duration)) -> (Durat
             continue;
         }
         let (mut machine, start) = (node.state_machine.lock(), Instant::now());
-        met_slow_read |= memory.slow_reads.has_work();
+        met_slow_read |= gauge.has_slow_reads();
         is_complete = machine.defragment(&mut cursor, STEP_BYTES);
         copying_time += start.elapsed();
         MutexGuard::unlock_fair(machine);
@@ -206,7 +176,7 @@ fn run_pass(node: &Node, collect_bytes: u64, pause: &dyn Fn(Duration)) -> (Durat
             cursor.work_bytes = 0;
             memory.defragmenter.collect();
         }
-        pause(if gauge.is_short_for(Pool::Entry) { Duration::ZERO } else { STEP_PAUSE });
+        pause(if gauge.measure().is_short_for(Pool::Entry) { Duration::ZERO } else { STEP_PAUSE });
     }
     gauge.is_defragmenting.store(false, Relaxed);
     (copying_time, met_slow_read)

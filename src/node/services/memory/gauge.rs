@@ -2,17 +2,24 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::sync::OnceLock;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 
 use super::available;
-use crate::config::memory::{MemoryPlan, Pool};
+use super::policy::{CONNECTION_BYTES, Measured};
+use crate::config::memory::MemoryPlan;
 use crate::kv::bytes::parse_integer;
 
 /// What the kernel holds for a thread: its kernel stack, its task and its page tables. A cgroup
 /// counts this memory, but the resident size of the process does not.
 const THREAD_KERNEL_BYTES: u64 = 26 * 1024;
 
+/// The resident stack and heap pages of a connection's thread. If no pool counted them, they would
+/// look like fragmentation.
+const THREAD_RESIDENT_BYTES: u64 = 60 * 1024;
+
+#[derive(Default)]
 pub struct Gauge {
     pub plan: MemoryPlan,
     /// What the process may use: its memory, or as much more as its settings ask for and the system
@@ -20,6 +27,15 @@ pub struct Gauge {
     pub(super) limit_bytes: u64,
     /// `None` on a system without `/proc`. Memory then never counts as short.
     statm: Option<File>,
+    /// In the simulator: what the process takes besides the memory of its connections.
+    pub modelled_bytes: OnceLock<AtomicU64>,
+    /// What the connections hold or have reserved, what they have only reserved, and what only
+    /// their clients can free.
+    pub(super) client_bytes: AtomicUsize,
+    pub(super) unallocated_bytes: AtomicUsize,
+    pub(super) unread_bytes: AtomicUsize,
+    /// The connections that have a slow read, and with it a view of the store.
+    pub(super) slow_reads: AtomicUsize,
     /// The snapshots that are being written or loaded.
     pub snapshots: Activity,
     /// The batch that is being applied, unless it has only short commands.
@@ -27,7 +43,7 @@ pub struct Gauge {
     /// What the running slow reads are about to allocate.
     pub reserved_bytes: AtomicU64,
     /// The most that a large request has waited for since the last tick.
-    wanted_bytes: AtomicU64,
+    pub(super) wanted_bytes: AtomicU64,
     /// What the reclaimer has yet to free.
     pub garbage_bytes: AtomicU64,
     pub is_defragmenting: AtomicBool,
@@ -54,40 +70,45 @@ impl Gauge {
 
     /// A gauge for which memory is never short.
     pub fn unmeasured(plan: MemoryPlan) -> Gauge {
-        Gauge {
-            limit_bytes: plan.memory_bytes,
-            plan,
-            statm: None,
-            snapshots: Activity::default(),
-            entry: Activity::default(),
-            reserved_bytes: AtomicU64::new(0),
-            wanted_bytes: AtomicU64::new(0),
-            garbage_bytes: AtomicU64::new(0),
-            is_defragmenting: AtomicBool::new(false),
-            client_threads: AtomicU64::new(0),
+        Gauge { limit_bytes: plan.memory_bytes, plan, ..Gauge::default() }
+    }
+
+    /// It takes one system call.
+    pub fn measure(&self) -> Measured<'_> {
+        Measured {
+            plan: &self.plan,
+            limit_bytes: self.limit_bytes,
+            used_bytes: self.used_bytes(),
+            thread_bytes: self.client_threads.load(Relaxed) * THREAD_KERNEL_BYTES,
+            reserved_bytes: self.reserved_bytes.load(SeqCst),
+            has_snapshot: self.snapshots.is_running(),
+            has_entry: self.entry.is_running(),
+            has_slow_reads: self.has_slow_reads(),
+            has_garbage: self.has_garbage(),
+            client_bytes: self.client_bytes.load(Relaxed) as u64,
+            unread_bytes: self.unread_bytes.load(Relaxed) as u64,
         }
     }
 
     /// The [`resident_bytes`], and what the kernel holds for the connections' threads.
     pub fn used_bytes(&self) -> u64 {
-        resident_bytes(self.statm.as_ref()) + self.client_thread_bytes()
+        if let Some(bytes) = self.modelled_bytes.get() {
+            let client_bytes =
+                self.client_bytes.load(Relaxed) - self.unallocated_bytes.load(Relaxed);
+            return bytes.load(Relaxed) + client_bytes as u64;
+        }
+        resident_bytes(self.statm.as_ref())
+            + self.client_threads.load(Relaxed) * THREAD_KERNEL_BYTES
     }
 
-    pub fn client_thread_bytes(&self) -> u64 {
-        self.client_threads.load(Relaxed) * THREAD_KERNEL_BYTES
+    /// What this many connections would take if they were idle.
+    pub fn connection_bytes(&self, count: usize) -> u64 {
+        let thread_bytes = THREAD_RESIDENT_BYTES + THREAD_KERNEL_BYTES;
+        count as u64 * CONNECTION_BYTES + self.client_threads.load(Relaxed) * thread_bytes
     }
 
-    /// What the process may still allocate. Its own share is left as a margin, of which the
-    /// kernel's memory for the connections' threads may take half.
-    pub fn free_or_reserved_bytes(&self) -> u64 {
-        let share_bytes = self.plan.bytes(Pool::Process);
-        let margin_bytes = share_bytes - self.client_thread_bytes().min(share_bytes / 2);
-        self.limit_bytes.saturating_sub(self.used_bytes() + margin_bytes)
-    }
-
-    /// What is neither used nor reserved.
-    pub fn free_bytes(&self) -> u64 {
-        self.free_or_reserved_bytes().saturating_sub(self.reserved_bytes.load(SeqCst))
+    pub fn has_slow_reads(&self) -> bool {
+        self.slow_reads.load(Relaxed) > 0
     }
 
     /// Whether the reclaimer or the defragmenter is about to free memory.
@@ -95,17 +116,11 @@ impl Gauge {
         self.garbage_bytes.load(Relaxed) > 0 || self.is_defragmenting.load(Relaxed)
     }
 
-    /// Whether less is free than the share of `pool`.
-    pub fn is_short_for(&self, pool: Pool) -> bool {
-        self.free_bytes() < self.plan.bytes(pool)
-    }
-
-    /// Whether a large request may take this much. A snapshot that is being written may need as
-    /// much again at any moment, to copy a long value.
+    /// Whether a large request may take this much now.
     pub fn admits_large(&self, bytes: u64) -> bool {
-        let bytes = if self.snapshots.is_running() { 2 * bytes } else { bytes };
-        self.demand(bytes);
-        self.free_bytes() >= bytes
+        let memory = self.measure();
+        self.demand(memory.needed_for_large(bytes));
+        memory.free_bytes() >= memory.needed_for_large(bytes)
     }
 
     /// Has the pools give back what they have borrowed, until this much is free.
@@ -113,19 +128,8 @@ impl Gauge {
         self.wanted_bytes.fetch_max(bytes, Relaxed);
     }
 
-    /// What the pools may borrow until the next tick.
-    pub(super) fn take_spare_bytes(&self) -> isize {
-        self.spare_bytes(self.wanted_bytes.swap(0, Relaxed).max(self.plan.bytes(Pool::Entry)))
-    }
-
-    /// What is free beyond `kept_bytes`. The margin keeps a borrower from making memory short.
-    pub(super) fn spare_bytes(&self, kept_bytes: u64) -> isize {
-        let signed = |bytes: u64| isize::try_from(bytes).unwrap_or(isize::MAX);
-        signed(self.free_bytes()) - signed(kept_bytes + self.plan.bytes(Pool::Process) / 4)
-    }
-
     pub(super) fn is_measuring(&self) -> bool {
-        self.statm.is_some()
+        self.statm.is_some() || self.modelled_bytes.get().is_some()
     }
 }
 

@@ -26,12 +26,6 @@ use crate::storage::state_file::{self, StateFileError};
 /// What each key takes after the last has been read, when the ordered indexes are built.
 const INDEX_BYTES_PER_KEY: u64 = 32;
 
-/// An estimate of the memory of a state with short keys, as a multiple of its snapshot's size.
-const MEMORY_PER_FILE_BYTE: u64 = 4;
-
-/// What a key takes in memory beyond its size in a snapshot, at least.
-const EXTRA_BYTES_PER_KEY: u64 = 48;
-
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Error)]
@@ -65,14 +59,13 @@ impl From<LoadError> for ServeError {
 /// Whether the leader's snapshot must not be loaded yet. A second state may take the memory that is
 /// kept free for an entry, and the applier drops the first state only after its current entries.
 pub fn must_await_applier(node: &Node, file_bytes: u64) -> bool {
-    let gauge = &node.memory.gauge;
-    let needed_bytes = MEMORY_PER_FILE_BYTE * file_bytes + gauge.plan.bytes(Pool::Entry);
     let has_older_entries = |server: &Server| {
         let raft = server.raft();
         let is_behind = server.executed_index() < raft.commit_index();
         is_behind && raft.snapshots().incoming().is_some()
     };
-    gauge.free_bytes() < needed_bytes && node.server.read(has_older_entries)
+    !node.memory.gauge.measure().surely_fits_beside(file_bytes)
+        && node.server.read(has_older_entries)
 }
 
 /// Returns `None` for a valid snapshot that fits only in place of the old state.
@@ -83,8 +76,7 @@ pub fn load_or_verify(
     let gauge = &node.memory.gauge;
     let ServerBytes { store_bytes, log_bytes } = node.server.read(ServerBytes::of);
     let client_bytes = node.memory.budget.used_bytes() as u64;
-    let least_bytes = file.length_bytes() + file.header().keys * EXTRA_BYTES_PER_KEY;
-    let fits_beside = least_bytes + gauge.plan.bytes(Pool::Entry) <= gauge.free_bytes();
+    let fits_beside = gauge.measure().may_fit_beside(file.length_bytes(), file.header().keys);
     if fits_beside || !is_store_within_plan(node) {
         // The attempt measures the state. If it cannot fit at all, the old state is better than
         // none.
@@ -112,20 +104,22 @@ fn is_store_within_plan(node: &Node) -> bool {
     })
 }
 
+/// Builds the state of an installed snapshot.
+pub type Loader = Box<dyn Fn(&Gauge) -> Result<StateMachine, LoadError> + Send>;
+
+/// Ends the views that would keep the old state in memory. Returns whether any remain.
+pub fn must_await_views(node: &Node) -> bool {
+    let gauge = &node.memory.gauge;
+    node.memory.slow_reads.must_drop_views.store(true, Relaxed);
+    gauge.has_slow_reads() || gauge.snapshots.is_running() || gauge.garbage_bytes.load(Relaxed) > 0
+}
+
 /// Frees the old state, and leaves the new one in the handoff. The caller must restore that state
 /// before it gives up the lock, so that nobody sees the empty store. The users in force are a
 /// separate copy.
-pub fn replace_state<'a>(
-    node: &'a Node,
-    file: &SnapshotFile<RealDisk>,
-) -> MutexGuard<'a, StateMachine> {
-    let (gauge, reads) = (&node.memory.gauge, &node.memory.slow_reads);
-    log::info!("freeing the old state to load snapshot={}", file.id());
-    // A view would keep the old state in memory.
-    pressure::wait_while(node, || {
-        reads.must_drop_views.store(true, Relaxed);
-        reads.has_work() || gauge.snapshots.is_running() || gauge.garbage_bytes.load(Relaxed) > 0
-    });
+pub fn replace_state(node: &Node, id: SnapshotId, load: Loader) -> MutexGuard<'_, StateMachine> {
+    let gauge = &node.memory.gauge;
+    log::info!("freeing the old state to load snapshot={id}");
     let mut machine = node.state_machine.lock();
     drop(mem::take(&mut *machine));
     mimalloc::collect(true);
@@ -134,16 +128,16 @@ pub fn replace_state<'a>(
     let again = |_| {
         pressure::wait_while(node, || pressure::recall_from_clients(node, gauge.limit_bytes));
         thread::sleep(RETRY_DELAY);
-        load(gauge, file)
+        load(gauge)
     };
-    let state = load(gauge, file).or_else(again).unwrap_or_else(|error| {
+    let state = load(gauge).or_else(again).unwrap_or_else(|error| {
         drop(node.server.channels.shutdown.send(ShutdownReason::NoState(error.into())));
         loop {
             thread::park();
         }
     });
     gauge.snapshots.end();
-    node.snapshot_handoff.put_restored(file.id(), state);
+    node.snapshot_handoff.put_restored(id, state);
     machine
 }
 

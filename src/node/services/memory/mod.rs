@@ -1,24 +1,31 @@
 //! Keeps the server within its [memory plan](crate::config::memory).
 //!
-//! A pool that drops or refuses is counted by the feature that it belongs to. The pools that wait
-//! are here.
+//! The [`gauge`] measures, the [`policy`] decides, and the other files act. Memory is *short* if less
+//! is free than one entry may need, and what is free beyond that is *spare*. The whole policy:
 //!
-//! | file | contents |
-//! |---|---|
-//! | [`available`], [`cgroup`] | how much memory the server has |
-//! | [`gauge`] | how much of it is free |
-//! | [`shares`] | how the pools borrow what is free |
-//! | [`pacing`] | slowing the writes while a snapshot is behind |
-//! | [`pressure`] | when the applier must wait |
-//! | [`store_limit`] | the limit on the store that some writes carry in their entries |
-//! | [`budget`] | the one budget of all connections, and each connection's account |
-//! | [`socket_buffers`] | what the kernel holds for the connections |
-//! | [`enforcer`] | the thread that grants reservations and evicts stalled clients |
-//! | [`slow_reads`] | the threads that run slow reads |
-//! | [`reclaimer`] | the thread that frees large values |
-//! | [`defragmenter`] | moving values out of sparse pages |
-//! | [`loading`] | a snapshot that does not fit |
-//! | `problems` | what is full, or too small |
+//! 1. A pool may always use its share, and borrows what is spare. When none is left, the pool that
+//!    has borrowed most gives way ([`shares`]).
+//! 2. The requests in progress take turns within the share of the clients ([`budget`]). What only
+//!    waits for a slow client is borrowed instead, and the kernel holds little of it
+//!    ([`socket_buffers`]). A client with many unread replies must read before it gets more.
+//! 3. Slow clients and one of the [`slow_reads`] may even use the memory of an entry, until an entry
+//!    or a large request *recalls* it. The read then starts again.
+//! 4. A client that has stalled for a second is evicted if its memory cannot be borrowed and others
+//!    need it ([`enforcer`]).
+//! 5. While memory is short, the applier waits for whatever is freed without its help: unread
+//!    replies, slow reads, a snapshot, or the garbage of the [`reclaimer`]. After a second, it evicts
+//!    the clients with the most unread replies. Reads and short commands need less memory, and wait
+//!    later ([`pressure`]).
+//! 6. A large request waits until its copies fit. Connections beyond their share are refused while
+//!    memory is short for good.
+//! 7. Writes slow down if they use up memory faster than a snapshot progresses ([`pacing`]).
+//! 8. If much memory belongs to no pool, the [`defragmenter`] copies the store. If that does not
+//!    help, writes that need memory are refused.
+//! 9. The leader's snapshot is loaded beside the old state if both fit, and otherwise in its place
+//!    ([`loading`]).
+//!
+//! [`available`] finds the size of the server, and [`store_limit`] puts the store's limit into the
+//! entries that need it. A pool that drops or refuses is counted by its own feature.
 
 pub(crate) mod available;
 pub(crate) mod budget;
@@ -28,6 +35,7 @@ pub mod enforcer;
 pub(crate) mod gauge;
 pub(crate) mod loading;
 pub(crate) mod pacing;
+pub(crate) mod policy;
 pub(crate) mod pressure;
 mod problems;
 pub mod reclaimer;
@@ -37,6 +45,7 @@ pub(crate) mod socket_buffers;
 pub(crate) mod store_limit;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -81,7 +90,7 @@ pub fn start(
         defragmenter: defragmenter::Defragmenter::default(),
         pacing: pacing::Pacing::default(),
         reclaimer: Reclaimer::start(setup, &gauge)?,
-        slow_reads: Arc::new(SlowReads::new(setup)),
+        slow_reads: Arc::new(SlowReads::new(setup, Arc::clone(&gauge))),
         enforcer: setup.threads.lazy("client-memory", move |node| enforcer::run(node, &wakeups)),
         shares: Arc::clone(setup.shares),
         log: setup.limit(Pool::Log),
@@ -152,8 +161,10 @@ pub struct PoolReport {
 impl Memory {
     pub fn tick(&self) {
         self.slow_reads.tick();
-        self.shares.tick(self.gauge.take_spare_bytes());
-        self.budget.measure();
+        let (memory, wanted_bytes) =
+            (self.gauge.measure(), self.gauge.wanted_bytes.swap(0, Relaxed));
+        self.shares.tick(memory.spare_bytes(wanted_bytes.max(memory.plan.bytes(Pool::Entry))));
+        self.budget.follow(&memory);
         self.enforcer.start_if(|| self.budget.needs_enforcer());
     }
 

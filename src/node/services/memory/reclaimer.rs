@@ -63,7 +63,7 @@ fn free_for(gauge: &Gauge, queue: &Receiver<(Garbage, u64)>, duration: Duration)
         while !garbage.is_empty() {
             let bytes = garbage.free_part();
             let is_last = garbage.is_empty() && queue.is_empty();
-            if !is_last && !gauge.is_short_for(Pool::Entry) {
+            if !is_last && !gauge.measure().is_short_for(Pool::Entry) {
                 let pause = Duration::from_secs_f64(bytes as f64 / FREED_BYTES_PER_SECOND);
                 thread::sleep(pause.min(PAUSE_MAX));
             }

@@ -126,7 +126,7 @@ impl LastOutput {
             it.with_connection(|it| (it.is_listener(), it.unsent_bytes()))
         });
         mimalloc::collect(true);
-        let free_bytes = (node.memory.gauge.free_bytes() as usize)
+        let free_bytes = (node.memory.gauge.measure().free_bytes() as usize)
             .saturating_sub(clients.len() * node.memory.budget.sockets.full_bytes());
         let mut has_progressed = false;
         for client in clients {

@@ -21,18 +21,24 @@ pub struct Account {
     reserved_bytes: usize,
     /// The values in its replies. They are charged on their own, but can make the connection large.
     shared_bytes: usize,
-    charged_bytes: usize,
-    /// `charged_bytes` if the connection is small, and otherwise 0.
-    small_bytes: usize,
-    /// This connection's parts of the budget's sums.
-    slow_bytes: usize,
-    unallocated_bytes: usize,
-    full_sockets: usize,
+    parts: Parts,
     /// While the connection waits: its place in the queue, and the reservation that it wants.
     wanted: Option<(Ticket, usize)>,
     has_overdraft: bool,
     /// The overdraft has been used for reading ahead.
     is_long_overdraft: bool,
+}
+
+/// What one connection has added to the sums of the budget and the gauge.
+#[derive(Default, PartialEq, Eq)]
+struct Parts {
+    charged_bytes: usize,
+    /// `charged_bytes` if the connection is small, and otherwise 0.
+    small_bytes: usize,
+    slow_bytes: usize,
+    unread_bytes: usize,
+    unallocated_bytes: usize,
+    full_sockets: usize,
 }
 
 impl Account {
@@ -43,11 +49,7 @@ impl Account {
             held_bytes: 0,
             reserved_bytes: 0,
             shared_bytes: 0,
-            charged_bytes: 0,
-            small_bytes: 0,
-            slow_bytes: 0,
-            unallocated_bytes: 0,
-            full_sockets: 0,
+            parts: Parts::default(),
             wanted: None,
             has_overdraft: false,
             is_long_overdraft: false,
@@ -78,14 +80,17 @@ impl Account {
         self.charge();
     }
 
-    /// Reports how much of the connection's memory only waits for its client.
-    pub fn wait_for_client(&mut self, bytes: usize, is_socket_full: bool) {
-        replace_charge(&self.budget.slow_bytes, &mut self.slow_bytes, bytes);
-        replace_charge(&self.budget.full_sockets, &mut self.full_sockets, is_socket_full.into());
+    /// Reports what the connection may borrow, and what it has yet to send.
+    pub fn wait_for_client(&mut self, slow_bytes: usize, unsent_bytes: usize, is_full: bool) {
+        let (Account { budget, parts, .. }, unread_bytes) = (self, slow_bytes.max(unsent_bytes));
+        replace_charge(&budget.slow_bytes, &mut parts.slow_bytes, slow_bytes);
+        replace_charge(&budget.gauge.unread_bytes, &mut parts.unread_bytes, unread_bytes);
+        replace_charge(&budget.full_sockets, &mut parts.full_sockets, is_full.into());
     }
 
-    pub fn slow_bytes(&self) -> usize {
-        self.slow_bytes
+    /// The memory that only the client can free, by reading or by completing its request.
+    pub fn unread_bytes(&self) -> usize {
+        self.parts.unread_bytes
     }
 
     /// Replaces the reservation by one of `total_bytes`, which includes what is held. If that is
@@ -179,7 +184,8 @@ impl Account {
 
     /// Whether the budget knows nothing of this connection: no charge, reservation or wait.
     pub fn is_unused(&self) -> bool {
-        self.charged_bytes + self.reserved_bytes + self.slow_bytes + self.full_sockets == 0
+        self.parts == Parts::default()
+            && self.reserved_bytes == 0
             && !self.is_waiting()
             && !self.has_overdraft
     }
@@ -217,7 +223,7 @@ impl Account {
 
     /// Whether the budget has space for this connection to hold `total_bytes`.
     pub fn fits(&self, total_bytes: usize) -> bool {
-        let bytes = total_bytes.saturating_sub(self.charged_bytes);
+        let bytes = total_bytes.saturating_sub(self.parts.charged_bytes);
         if self.is_small(total_bytes) {
             self.budget.fits_small(bytes)
         } else {
@@ -242,10 +248,14 @@ impl Account {
         let bytes = self.held_bytes.max(self.reserved_bytes);
         let bytes = bytes - bytes % CHARGE_UNIT_BYTES;
         let small_bytes = if self.is_small(bytes) { bytes } else { 0 };
-        replace_charge(&self.budget.used_bytes, &mut self.charged_bytes, bytes);
-        replace_charge(&self.budget.small_bytes, &mut self.small_bytes, small_bytes);
+        replace_charge(&self.budget.gauge.client_bytes, &mut self.parts.charged_bytes, bytes);
+        replace_charge(&self.budget.small_bytes, &mut self.parts.small_bytes, small_bytes);
         let unallocated = bytes.saturating_sub(self.held_bytes);
-        replace_charge(&self.budget.unallocated_bytes, &mut self.unallocated_bytes, unallocated);
+        replace_charge(
+            &self.budget.gauge.unallocated_bytes,
+            &mut self.parts.unallocated_bytes,
+            unallocated,
+        );
     }
 }
 
@@ -260,7 +270,7 @@ fn replace_charge(total: &AtomicUsize, charged_bytes: &mut usize, bytes: usize) 
 impl Drop for Account {
     fn drop(&mut self) {
         self.stop_waiting();
-        self.wait_for_client(0, false);
+        self.wait_for_client(0, 0, false);
         self.held_bytes = 0;
         self.release();
         self.end_overdraft();

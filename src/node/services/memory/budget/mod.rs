@@ -42,6 +42,7 @@ use parking_lot::Mutex;
 pub use self::account::Account;
 use self::waiters::Waiters;
 use super::gauge::Gauge;
+use super::policy::copies_bytes;
 use super::shares::PoolLimit;
 use super::socket_buffers::SocketBuffers;
 use crate::kv::bytes::Bytes;
@@ -52,26 +53,19 @@ use crate::server::gateway::ClientId;
 /// includes the estimate for a PREFIX without a limit.
 const SMALL_CONNECTION_BYTES: usize = 1024 * 1024;
 
-/// A request that has been received is copied into its log entry, the journal's buffer and the
-/// store.
-const REQUEST_COPIES: u64 = 3;
-
 #[derive(Default)]
 pub struct MemoryBudget {
     pub limit_bytes: usize,
-    /// The limit is a setting, or the system cannot tell what is spare.
-    pub is_explicit: bool,
+    /// The limit is a setting.
+    is_explicit: bool,
     pool: PoolLimit,
     /// The limit, plus what may be borrowed.
     allowed_bytes: AtomicUsize,
     recalled_bytes: AtomicU64,
-    used_bytes: AtomicUsize,
     /// The part of `used_bytes` that is charged to small connections.
     small_bytes: AtomicUsize,
     /// What waits for slow clients. A shared value counts for each of them.
     slow_bytes: AtomicUsize,
-    /// The part of `used_bytes` that is only reserved.
-    unallocated_bytes: AtomicUsize,
     full_sockets: AtomicUsize,
     /// The most since borrowing began, because the kernel keeps the output of an evicted client.
     most_full_sockets: AtomicUsize,
@@ -86,8 +80,7 @@ pub struct MemoryBudget {
     evictions: AtomicU64,
     /// Wakes the thread `client-memory`.
     enforcer: Option<Notifier>,
-    /// `None` in tests of the budget alone.
-    gauge: Option<Arc<Gauge>>,
+    gauge: Arc<Gauge>,
 }
 
 impl MemoryBudget {
@@ -99,8 +92,7 @@ impl MemoryBudget {
         gauge: &Arc<Gauge>,
     ) -> Arc<MemoryBudget> {
         let budget = MemoryBudget::with_limit(pool.share_bytes);
-        let is_explicit = is_explicit || !gauge.is_measuring();
-        let (enforcer, gauge) = (Some(enforcer), Some(Arc::clone(gauge)));
+        let (enforcer, gauge) = (Some(enforcer), Arc::clone(gauge));
         Arc::new(MemoryBudget { pool, is_explicit, enforcer, gauge, ..budget })
     }
 
@@ -126,7 +118,7 @@ impl MemoryBudget {
 
     /// What the connections hold or have reserved.
     pub fn used_bytes(&self) -> usize {
-        self.used_bytes.load(Relaxed)
+        self.gauge.client_bytes.load(Relaxed)
     }
 
     pub fn waiting(&self) -> usize {
@@ -141,11 +133,9 @@ impl MemoryBudget {
     }
 
     /// Whether the server has memory for the copies of a request, which the budget does not cover.
-    /// Those of a small request fit in the pool of the log.
     pub fn has_memory_for_copies(&self, request_bytes: usize) -> bool {
-        let bytes = REQUEST_COPIES * request_bytes as u64;
-        let fits = request_bytes <= self.limit_bytes / 4
-            || self.gauge.as_ref().is_none_or(|gauge| gauge.admits_large(bytes));
+        let Some(bytes) = copies_bytes(self.limit_bytes, request_bytes) else { return true };
+        let fits = self.gauge.admits_large(bytes);
         if !fits {
             self.recall(bytes);
         }
@@ -160,15 +150,6 @@ impl MemoryBudget {
     /// Whether the connections hold enough that they must be watched.
     pub fn needs_enforcer(&self) -> bool {
         self.used_bytes() > self.limit_bytes / 4 || self.waiting() > 0
-    }
-
-    pub fn is_exceeded(&self) -> bool {
-        self.counted_bytes() > self.limit_bytes
-    }
-
-    /// Whether memory must be freed.
-    pub fn is_exhausted(&self) -> bool {
-        self.is_exceeded() || self.waiting() > 0
     }
 
     /// Whether more is used than the overdraft and a burst of replies explain.
@@ -206,7 +187,7 @@ impl MemoryBudget {
         let mut values = self.values.lock();
         let count = values.entry(key).or_default();
         if *count == 0 {
-            self.used_bytes.fetch_add(value.len(), Relaxed);
+            self.gauge.client_bytes.fetch_add(value.len(), Relaxed);
         }
         *count += 1;
         ChargedValue { budget: Arc::clone(self), key }
@@ -234,7 +215,7 @@ impl Drop for ChargedValue {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
                 count.remove();
-                self.budget.used_bytes.fetch_sub(self.key.1, Relaxed);
+                self.budget.gauge.client_bytes.fetch_sub(self.key.1, Relaxed);
             }
         }
     }

@@ -83,7 +83,7 @@ struct Progress {
 /// Runs a read that has been taken from this level, until it is answered or queued again.
 pub(super) fn run(node: &Arc<Node>, level: usize, read: Read) {
     let (reads, client) = (&node.memory.slow_reads, &Arc::clone(&read.client));
-    reads.start_bytes.lock().get_or_insert_with(|| unexplained_bytes(node));
+    reads.start_bytes.lock().get_or_insert_with(|| unexplained_bytes(node, &reads.gauge.measure()));
     if clock::since(read.queued_at) > LONG_WAIT {
         reads.limit.report_full();
     }
@@ -202,7 +202,8 @@ impl Attempt {
         gauge.reserved_bytes.fetch_add(unused_bytes, SeqCst);
         gauge.reserved_bytes.fetch_sub(reserved_bytes.replace(unused_bytes), SeqCst);
 
-        let is_spare = || !reads.is_overdrawn.load(SeqCst) && !gauge.is_short_for(Pool::Entry);
+        let is_spare =
+            || !reads.is_overdrawn.load(SeqCst) && !gauge.measure().is_short_for(Pool::Entry);
         if !self.is_large() || all_bytes <= self.floor_bytes() || is_spare() {
             return Ok(());
         }
@@ -213,7 +214,7 @@ impl Attempt {
         // one.
         drop(self.node.state_machine.lock());
         mimalloc::collect(true);
-        if gauge.free_bytes() > 0 { Ok(()) } else { Err(Stop::Memory) }
+        if gauge.measure().free_bytes() > 0 { Ok(()) } else { Err(Stop::Memory) }
     }
 
     fn take_overdraft(&self) -> bool {

@@ -12,11 +12,13 @@ mod attempt;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
 
+use super::gauge::Gauge;
+use super::policy::Measured;
 use super::shares::PoolLimit;
 use crate::config::memory::Pool;
 use crate::node::client::connection::answers::LongQuery;
@@ -38,16 +40,15 @@ pub struct SlowReads {
     levels: Mutex<[Level; LEVELS]>,
     has_changed: Condvar,
     threads: Vec<LazyThread>,
-    /// The connections that have a read here.
-    pending: AtomicUsize,
+    gauge: Arc<Gauge>,
     limit: PoolLimit,
     /// What the reads may always use: the share, or more if that is too little for all threads.
-    floor_bytes: u64,
+    pub(super) floor_bytes: u64,
     charged_bytes: AtomicU64,
     /// One read uses memory that is kept free for an entry.
     is_overdrawn: AtomicBool,
     /// How often the applier has asked for memory back.
-    recalls: AtomicU64,
+    pub(super) recalls: AtomicU64,
     /// The [`unexplained_bytes`] when the first of the current reads began to run.
     start_bytes: Mutex<Option<u64>>,
     /// The views keep too much alive, so all current reads are refused.
@@ -69,18 +70,13 @@ struct Read {
 }
 
 impl SlowReads {
-    pub fn new(setup: &Setup) -> SlowReads {
+    pub fn new(setup: &Setup, gauge: Arc<Gauge>) -> SlowReads {
         let per_level = setup.plan.size(Pool::SlowReads) / BYTES_PER_THREAD;
         let count = LEVELS * per_level.clamp(1, THREADS_PER_LEVEL_MAX);
         let thread = |number| setup.threads.lazy(&format!("slow-read-{number}"), run);
         let (threads, limit) = ((1..=count).map(thread).collect(), setup.limit(Pool::SlowReads));
         let floor_bytes = setup.plan.size(Pool::SlowReads).max(count * BYTES_PER_THREAD) as u64;
-        SlowReads { threads, limit, floor_bytes, ..SlowReads::default() }
-    }
-
-    /// Whether any connection has a slow read, and with it a view of the store.
-    pub fn has_work(&self) -> bool {
-        self.pending.load(Relaxed) > 0
+        SlowReads { threads, gauge, limit, floor_bytes, ..SlowReads::default() }
     }
 
     pub fn charged_bytes(&self) -> u64 {
@@ -94,7 +90,7 @@ impl SlowReads {
 
     /// Queues a connection that [`needs_query_thread`](Connection::needs_query_thread).
     pub fn submit(&self, client: &Arc<Client>) {
-        let pending = self.pending.fetch_add(1, Relaxed) + 1;
+        let pending = self.gauge.slow_reads.fetch_add(1, Relaxed) + 1;
         if pending == 1 {
             *self.start_bytes.lock() = None;
             self.must_drop_views.store(false, Relaxed);
@@ -112,7 +108,7 @@ impl SlowReads {
                 let (client, queued_at) = (Arc::clone(client), clock::now());
                 self.queue(0, Read { client, query, queued_at, times_given_way: 0 });
             }
-            None => _ = self.pending.fetch_sub(1, Relaxed),
+            None => _ = self.gauge.slow_reads.fetch_sub(1, Relaxed),
         }
     }
 
@@ -156,30 +152,17 @@ impl SlowReads {
     }
 }
 
-/// The applier is short of memory. Stops the reads that hold it, and returns whether there are any.
-///
 /// What the views keep alive cannot be counted, so they are charged with the growth of the process
-/// that nothing else explains. A read cannot move to a newer view, because later writes of its
-/// pipeline may have been applied.
-pub(super) fn recall_memory(node: &Node) -> bool {
-    let (reads, gauge) = (&node.memory.slow_reads, &node.memory.gauge);
-    if reads.charged_bytes() > reads.floor_bytes {
-        reads.recalls.fetch_add(1, Relaxed);
-        return true;
-    }
-    let margin_bytes = gauge.plan.bytes(Pool::Process);
-    let tolerated_bytes = margin_bytes.min(margin_bytes / 4 + gauge.free_bytes());
-    let start_bytes = *reads.start_bytes.lock();
-    let has_grown = start_bytes.is_some_and(|it| unexplained_bytes(node) > it + tolerated_bytes);
-    reads.must_drop_views.fetch_or(has_grown, Relaxed) || has_grown
+/// that nothing else explains.
+pub(super) fn view_bytes(node: &Node, memory: &Measured) -> u64 {
+    let start_bytes = *node.memory.slow_reads.start_bytes.lock();
+    start_bytes.map_or(0, |it| unexplained_bytes(node, memory).saturating_sub(it))
 }
 
-fn unexplained_bytes(node: &Node) -> u64 {
-    let (gauge, client_bytes) = (&node.memory.gauge, node.memory.budget.used_bytes() as u64);
-    let store_bytes = node.server.read(|server| server.store_memory_bytes());
-    gauge
-        .used_bytes()
-        .saturating_sub(store_bytes + client_bytes + gauge.snapshots.grown_bytes(gauge))
+fn unexplained_bytes(node: &Node, memory: &Measured) -> u64 {
+    let (gauge, store_bytes) = (&node.memory.gauge, node.server.read(|it| it.store_memory_bytes()));
+    let explained_bytes = store_bytes + memory.client_bytes + gauge.snapshots.grown_bytes(gauge);
+    memory.used_bytes.saturating_sub(explained_bytes)
 }
 
 fn run(node: &Arc<Node>) {

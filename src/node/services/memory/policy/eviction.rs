@@ -1,0 +1,102 @@
+//! Whom to evict. A connection goes only if its client makes no progress, its memory cannot be
+//! borrowed, others need memory, and the eviction helps them. The largest go first.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+/// How long a connection may stall.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+const STALL_TIMEOUT_MIN: Duration = Duration::from_millis(250);
+
+/// A connection is spared while one that is this many times larger has stalled too. All are spared
+/// if the budget is this many times larger than what they hold together.
+const SIZE_RATIO_MAX: usize = 16;
+
+/// A connection that holds memory and waits for its client.
+#[derive(Clone, Copy, Default)]
+pub struct Stall {
+    /// What it holds or has reserved, including values that other connections may share.
+    pub bytes: usize,
+    /// The part of `bytes` that may be borrowed.
+    pub slow_bytes: usize,
+    /// For how long it has been seen to make no progress.
+    pub duration: Duration,
+    /// It waits for the client to read, and not to send.
+    pub has_unread_replies: bool,
+    /// It also waits for a reservation.
+    pub is_waiting: bool,
+    /// It keeps other connections from getting the overdraft.
+    pub has_overdraft: bool,
+}
+
+/// The budget of the connections at one moment.
+#[derive(Clone, Copy)]
+pub struct ClientLoad {
+    pub limit_bytes: usize,
+    /// The limit, plus what may be borrowed.
+    pub allowed_bytes: usize,
+    pub used_bytes: usize,
+    /// The part of `used_bytes` that is not borrowed.
+    pub counted_bytes: usize,
+    /// The connections that wait for a reservation.
+    pub waiting: usize,
+    pub is_recalled: bool,
+}
+
+impl ClientLoad {
+    /// What the connection takes from the others. Borrowing must leave them half of the budget.
+    fn counted_of(&self, stall: Stall) -> usize {
+        let can_borrow = self.used_bytes + self.limit_bytes / 2 <= self.allowed_bytes;
+        stall.bytes - if can_borrow { stall.slow_bytes } else { 0 }
+    }
+
+    /// Whether the connection's memory is borrowed, apart from its buffers for requests.
+    pub fn lends_to(&self, stall: Stall) -> bool {
+        self.counted_of(stall) < stall.bytes / 4
+    }
+
+    /// The connections that may be evicted, in order. `timeout` applies to the largest.
+    pub fn candidates<T>(
+        &self,
+        mut stalled: Vec<(T, Stall)>,
+        timeout: Duration,
+    ) -> Vec<(T, Stall)> {
+        stalled.sort_by_key(|(_, stall)| Reverse(self.counted_of(*stall)));
+        let largest_bytes = stalled.first().map_or(0, |(_, stall)| self.counted_of(*stall));
+        let mut remaining_bytes: usize = stalled.iter().map(|it| self.counted_of(it.1)).sum();
+        stalled.retain(|(_, stall)| {
+            let bytes = self.counted_of(*stall);
+            let helps = bytes >= largest_bytes / SIZE_RATIO_MAX
+                && remaining_bytes >= self.limit_bytes / SIZE_RATIO_MAX;
+            remaining_bytes -= bytes;
+            let timeout = if bytes >= largest_bytes / 2 { timeout } else { STALL_TIMEOUT };
+            (helps || stall.has_overdraft) && stall.duration >= timeout
+        });
+        stalled
+    }
+
+    /// Whether a candidate must still go, after the evictions before it. The others can exceed the
+    /// budget without waiting, because a single GET needs no reservation.
+    pub fn needs_memory_of(&self, stall: Stall) -> bool {
+        let is_needed = self.waiting > usize::from(stall.is_waiting)
+            || self.counted_bytes.saturating_sub(self.counted_of(stall)) > self.limit_bytes
+            || self.is_recalled && self.used_bytes > self.allowed_bytes;
+        is_needed && !self.lends_to(stall)
+    }
+
+    /// The timeout after a round of evictions. It falls while they do not suffice, because thousands
+    /// of stalled clients are admitted only a few at a time.
+    pub fn shorter_timeout(&self, timeout: Duration) -> Option<Duration> {
+        let is_exhausted = self.waiting > 0 || self.counted_bytes > self.limit_bytes;
+        is_exhausted.then(|| STALL_TIMEOUT_MIN.max(timeout / 2))
+    }
+
+    /// Whether a listener with this backlog gets no further message. Messages cannot wait, so there
+    /// is no timeout. `fair_bytes` is its part of the budget, and it may borrow `slow_bytes_max`.
+    pub fn drops_listener(&self, bytes: usize, fair_bytes: usize, slow_bytes_max: usize) -> bool {
+        let borrowed_bytes = if self.used_bytes > self.allowed_bytes { 0 } else { slow_bytes_max };
+        let is_exceeded = self.counted_bytes > self.limit_bytes;
+        bytes.saturating_sub(borrowed_bytes)
+            > if is_exceeded { fair_bytes } else { self.limit_bytes }
+    }
+}

@@ -1,0 +1,182 @@
+//! The decisions about memory, as plain functions of what was [`Measured`].
+//!
+//! Nothing here reads a clock or the process, so `tests.rs` has each past fault as a row of a table.
+
+pub mod eviction;
+pub mod fragmentation;
+pub mod pacing;
+#[cfg(test)]
+mod tests;
+
+use crate::config::memory::{MemoryPlan, Pool};
+
+/// What an idle connection takes, including the kernel's record of its socket.
+pub const CONNECTION_BYTES: u64 = 8 * 1024;
+
+/// A request that has been received is copied into its log entry, the journal's buffer and the
+/// store.
+const REQUEST_COPIES: u64 = 3;
+
+/// An estimate of the memory of a state with short keys, as a multiple of its snapshot's size.
+const MEMORY_PER_FILE_BYTE: u64 = 4;
+
+/// What a key takes in memory beyond its size in a snapshot, at least.
+const EXTRA_BYTES_PER_KEY: u64 = 48;
+
+/// A server's memory at one moment.
+#[derive(Clone, Copy)]
+pub struct Measured<'a> {
+    pub plan: &'a MemoryPlan,
+    pub limit_bytes: u64,
+    /// The resident memory, plus `thread_bytes`.
+    pub used_bytes: u64,
+    /// What the kernel holds for the threads of connections.
+    pub thread_bytes: u64,
+    /// What slow reads are about to allocate.
+    pub reserved_bytes: u64,
+    /// The work whose end will free memory.
+    pub has_snapshot: bool,
+    pub has_entry: bool,
+    pub has_slow_reads: bool,
+    pub has_garbage: bool,
+    /// What the connections hold or have reserved, and how much of it only clients can free.
+    pub client_bytes: u64,
+    pub unread_bytes: u64,
+}
+
+/// What the applier is about to execute, and what has grown beside it.
+#[derive(Clone, Copy, Default)]
+pub struct NextBatch {
+    /// It has only reads and short commands.
+    pub is_simple: bool,
+    pub have_reads_borrowed: bool,
+    /// The growth of the process that only the views of slow reads explain.
+    pub view_bytes: u64,
+    pub is_log_too_long: bool,
+}
+
+/// What the applier waits for. All of this is freed without its help.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Wait {
+    /// Slow clients must read, or be evicted.
+    Clients,
+    /// Large slow reads must start again.
+    Reads,
+    /// All slow reads must fail. A read cannot move to a newer view, because later writes of its
+    /// pipeline may have been applied.
+    Views,
+    Snapshot,
+    Garbage,
+}
+
+/// What must be free for the copies of a request. Those of a small one fit in the pool of the log.
+pub fn copies_bytes(budget_bytes: usize, request_bytes: usize) -> Option<u64> {
+    (request_bytes > budget_bytes / 4).then_some(REQUEST_COPIES * request_bytes as u64)
+}
+
+impl NextBatch {
+    /// The pool whose share must be free.
+    pub fn needs(&self) -> Pool {
+        if self.is_simple { Pool::Process } else { Pool::Entry }
+    }
+}
+
+impl Measured<'_> {
+    fn share(&self, pool: Pool) -> u64 {
+        self.plan.bytes(pool)
+    }
+
+    /// What the process may still allocate. Its own share is left as a margin, of which the
+    /// kernel's memory for the connections' threads may take half.
+    fn unused_bytes(&self) -> u64 {
+        let share_bytes = self.share(Pool::Process);
+        let margin_bytes = share_bytes - self.thread_bytes.min(share_bytes / 2);
+        self.limit_bytes.saturating_sub(self.used_bytes + margin_bytes)
+    }
+
+    pub fn free_bytes(&self) -> u64 {
+        self.unused_bytes().saturating_sub(self.reserved_bytes)
+    }
+
+    pub fn is_short_for(&self, pool: Pool) -> bool {
+        self.free_bytes() < self.share(pool)
+    }
+
+    /// What is free beyond `kept_bytes`. The margin keeps a borrower from making memory short.
+    pub fn spare_bytes(&self, kept_bytes: u64) -> isize {
+        let signed = |bytes: u64| isize::try_from(bytes).unwrap_or(isize::MAX);
+        signed(self.free_bytes()) - signed(kept_bytes + self.share(Pool::Process) / 4)
+    }
+
+    /// What clients may borrow in addition. An eviction loses replies, so they may also take the
+    /// memory of an entry, unless it has been recalled. Their sockets and reservations are
+    /// `unseen_bytes`, which are not resident.
+    pub fn spare_for_clients(&self, recalled_bytes: u64, unseen_bytes: u64) -> isize {
+        let unused_share = self.share(Pool::Clients).saturating_sub(self.client_bytes);
+        self.spare_bytes(
+            recalled_bytes.max(self.share(Pool::Process)) + unseen_bytes + unused_share,
+        )
+    }
+
+    /// What must be free before a large request takes `bytes`. A snapshot that is being written may
+    /// need as much again at any moment, to copy a long value.
+    pub fn needed_for_large(&self, bytes: u64) -> u64 {
+        if self.has_snapshot { 2 * bytes } else { bytes }
+    }
+
+    /// Beyond their share, connections must leave the memory for an entry. A shortage that passes
+    /// by itself is no reason to refuse one, unless nothing is left.
+    pub fn admits_connection(&self, open: u64) -> bool {
+        let is_passing = self.has_slow_reads
+            || self.has_snapshot
+            || self.has_entry
+            || self.has_garbage
+            || self.client_bytes > self.share(Pool::Clients) / 2;
+        // Few entries need their whole share, so the threads may take a part of it.
+        let entry_bytes = self.share(Pool::Entry).saturating_sub(self.thread_bytes);
+        open * CONNECTION_BYTES <= self.share(Pool::Connections)
+            || self.unused_bytes() > if is_passing { 0 } else { entry_bytes }
+    }
+
+    /// Whether less than `wanted_bytes` is free because of slow clients. The requests of other
+    /// clients would not be freed by waiting.
+    ///
+    /// Replies are charged only when they exist, and one connection may exceed the share anyway. So
+    /// usually only twice the share shows that clients do not keep up. But a fragmented heap may not
+    /// leave that much, so the amount falls with the free memory, down to half the share.
+    pub fn must_clients_free(&self, wanted_bytes: u64) -> bool {
+        let share_bytes = self.share(Pool::Clients);
+        let tolerated_bytes =
+            (share_bytes / 2 + self.unused_bytes()).min(share_bytes.saturating_mul(2));
+        self.free_bytes() < wanted_bytes
+            && self.client_bytes > tolerated_bytes
+            && self.unread_bytes > tolerated_bytes / 2
+    }
+
+    pub fn applier_waits_for(&self, batch: NextBatch) -> Option<Wait> {
+        let (is_short, margin_bytes) =
+            (self.is_short_for(batch.needs()), self.share(Pool::Process));
+        let view_bytes_max = margin_bytes.min(margin_bytes / 4 + self.free_bytes());
+        if self.must_clients_free(self.share(batch.needs())) {
+            Some(Wait::Clients)
+        } else if is_short && batch.have_reads_borrowed {
+            Some(Wait::Reads)
+        } else if is_short && batch.view_bytes > view_bytes_max {
+            Some(Wait::Views)
+        } else if self.has_snapshot && (is_short || batch.is_log_too_long) {
+            Some(Wait::Snapshot)
+        } else {
+            (is_short && self.has_garbage).then_some(Wait::Garbage)
+        }
+    }
+
+    /// Whether the leader's snapshot could fit beside the old state, and so is worth an attempt.
+    pub fn may_fit_beside(&self, file_bytes: u64, keys: u64) -> bool {
+        file_bytes + keys * EXTRA_BYTES_PER_KEY + self.share(Pool::Entry) <= self.free_bytes()
+    }
+
+    /// Whether that attempt is sure to leave the memory for an entry.
+    pub fn surely_fits_beside(&self, file_bytes: u64) -> bool {
+        self.may_fit_beside(MEMORY_PER_FILE_BYTE * file_bytes, 0)
+    }
+}
