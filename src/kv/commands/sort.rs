@@ -199,7 +199,9 @@ fn sorted<'a>(
     options: &Options<'_>,
 ) -> Result<Vec<Member<'a>>, Failure> {
     let not_a_number = || Failure::new("One or more scores can't be converted into double");
-    reader.budget.charge_fixed(Step::Sort, elements.len())?;
+    // The price is log format, and has memory for two rows. A read pays only for the one it needs.
+    let count = if reader.budget.is_read() { elements.len().div_ceil(2) } else { elements.len() };
+    reader.budget.charge_fixed(Step::Sort, count)?;
     reader.budget.charge(Step::LookUp, options.by.map_or(0, |_| elements.len()))?;
     let mut rows = Vec::with_capacity(elements.len());
     for element in elements {
@@ -217,7 +219,8 @@ fn sorted<'a>(
         };
         rows.push((number, text, element));
     }
-    rows.sort_by(|row, other| {
+    // Equal rows have equal elements, so their order does not show.
+    rows.sort_unstable_by(|row, other| {
         let order = row.partial_cmp(other).unwrap_or(Ordering::Equal); // no number is NaN
         if options.is_descending { order.reverse() } else { order }
     });

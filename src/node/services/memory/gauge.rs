@@ -144,6 +144,13 @@ pub fn resident_bytes(statm: Option<&File>) -> u64 {
     resident.saturating_sub(of_files) * rustix::param::page_size() as u64
 }
 
+/// The memory that this thread has ever made resident, judging by its page faults.
+pub fn touched_bytes() -> u64 {
+    let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap_or_default();
+    let faults = stat.rsplit(')').next().and_then(|it| it.split(' ').nth(8)?.parse().ok());
+    faults.unwrap_or(0) * rustix::param::page_size() as u64
+}
+
 impl Activity {
     pub fn begin(&self, gauge: &Gauge) {
         if self.running.fetch_add(1, Relaxed) == 0 {

@@ -258,6 +258,8 @@ fn a_sort_that_fits_is_served_beside_small_scripts() {
         }
         assert_eq!(sort.join().expect("a reply"), ["*1", "+999999"]);
     });
+    let status = other.request("STATUS").concat();
+    assert!(!status.contains("slow_reads"), "the sort or a script has waited: {status}");
 }
 
 #[test]

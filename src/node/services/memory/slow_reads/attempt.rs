@@ -13,12 +13,15 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::time::{ClockId, clock_gettime};
+
 use super::{LEVEL_VISITS_MAX, LEVELS, Read, unexplained_bytes};
 use crate::config::memory::Pool;
 use crate::kv::reply::{Reply, Supervisor};
 use crate::node::client::Client;
 use crate::node::clock;
 use crate::node::context::Node;
+use crate::node::services::memory::gauge::touched_bytes;
 use crate::node::services::memory::pressure;
 use crate::server::gateway::answer::Answer;
 
@@ -26,6 +29,10 @@ const VISITS_PER_CHECK: usize = 4096;
 
 /// Memory is charged in steps of a sixteenth, and of at least this much.
 const STEP_BYTES_MIN: u64 = 32 * 1024;
+
+/// A step of this size is followed while it is allocated. Otherwise it would count twice, as
+/// reserved and as resident, and make memory look short.
+const LARGE_STEP_BYTES: u64 = 4 << 20;
 
 /// For the choice of a level, this much memory counts as one visit.
 const BYTES_PER_VISIT: usize = 256;
@@ -63,7 +70,8 @@ struct Attempt {
     queued_at: Instant,
     level: Cell<usize>,
     has_overdraft: Cell<bool>,
-    ignores_recalls_until: Cell<Option<Instant>>,
+    /// In processor time, so that a busy host does not change the result.
+    ignores_recalls_until: Cell<Option<Duration>>,
     /// Giving way loses the progress, so it happens only so often.
     may_give_way: bool,
     progress: Progress,
@@ -75,6 +83,9 @@ struct Progress {
     charged_bytes: Cell<u64>,
     /// The part of `charged_bytes` that is not resident yet.
     reserved_bytes: Cell<u64>,
+    /// After a large step: the [`touched_bytes`] at which it has been allocated, and what then stays
+    /// reserved.
+    large_step: Cell<Option<(u64, u64)>>,
     /// The count of recalls at the last check.
     recalls: Cell<u64>,
     stop: Cell<Option<Stop>>,
@@ -118,6 +129,10 @@ pub(super) fn run(node: &Arc<Node>, level: usize, read: Read) {
     client.wake();
 }
 
+fn processor_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
 impl Attempt {
     fn run_with_restarts(self: &Rc<Self>, read: &Read) -> Result<Reply, Stop> {
         let (node, gauge) = (&self.node, &self.node.memory.gauge);
@@ -130,7 +145,7 @@ impl Attempt {
             pressure::wait_while(node, || pressure::recall_from_clients(node, wanted_bytes));
             if restarts == RESTARTS_MAX {
                 let ms = node.config.limits.request_deadline_ms / LAST_START_DEADLINE_DIVISOR;
-                self.ignores_recalls_until.set(Some(clock::now() + Duration::from_millis(ms)));
+                self.ignores_recalls_until.set(Some(processor_time() + Duration::from_millis(ms)));
             }
             self.check(0)?;
             let reply = read.query.run(Rc::clone(self) as Rc<dyn Supervisor>);
@@ -158,6 +173,9 @@ impl Attempt {
     fn check(&self, visits: usize) -> Result<(), Stop> {
         let (reads, progress) = (&self.node.memory.slow_reads, &self.progress);
         progress.next_check.set(visits + VISITS_PER_CHECK);
+        if let Some((end_bytes, later_bytes)) = progress.large_step.get() {
+            self.reserve(later_bytes + end_bytes.saturating_sub(touched_bytes()));
+        }
         let recalls = reads.recalls.load(Relaxed);
         let level = LEVEL_VISITS_MAX.partition_point(|max| *max < visits).max(self.level.get());
         let may_be_gone = self.may_client_be_gone();
@@ -172,7 +190,7 @@ impl Attempt {
             Err(Stop::GivesWay)
         } else if progress.recalls.replace(recalls) != recalls
             && self.is_large()
-            && self.ignores_recalls_until.get().is_none_or(|until| until < clock::now())
+            && self.ignores_recalls_until.get().is_none_or(|until| until < processor_time())
         {
             Err(Stop::Memory)
         } else if level == self.level.get() || reads.try_move(self.level.get(), level) {
@@ -191,16 +209,16 @@ impl Attempt {
 
     fn grow(&self, bytes: usize, later_bytes: usize) -> Result<(), Stop> {
         let (reads, gauge) = (&self.node.memory.slow_reads, &self.node.memory.gauge);
-        let Progress { charged_bytes, reserved_bytes, next_check, .. } = &self.progress;
+        let Progress { charged_bytes, large_step, next_check, .. } = &self.progress;
         self.check(bytes / BYTES_PER_VISIT)?;
         next_check.set(0);
         let old_bytes = charged_bytes.get();
         let step_bytes = (bytes as u64 - old_bytes).max(old_bytes / 16).max(STEP_BYTES_MIN);
         charged_bytes.set(old_bytes + step_bytes);
         let all_bytes = reads.charged_bytes.fetch_add(step_bytes, SeqCst) + step_bytes;
-        let unused_bytes = later_bytes as u64 + step_bytes;
-        gauge.reserved_bytes.fetch_add(unused_bytes, SeqCst);
-        gauge.reserved_bytes.fetch_sub(reserved_bytes.replace(unused_bytes), SeqCst);
+        self.reserve(later_bytes as u64 + step_bytes);
+        let is_large = step_bytes >= LARGE_STEP_BYTES;
+        large_step.set(is_large.then(|| (touched_bytes() + step_bytes, later_bytes as u64)));
 
         let is_spare =
             || !reads.is_overdrawn.load(SeqCst) && !gauge.measure().is_short_for(Pool::Entry);
@@ -215,6 +233,11 @@ impl Attempt {
         drop(self.node.state_machine.lock());
         mimalloc::collect(true);
         if gauge.measure().free_bytes() > 0 { Ok(()) } else { Err(Stop::Memory) }
+    }
+
+    fn reserve(&self, bytes: u64) {
+        let change = bytes.wrapping_sub(self.progress.reserved_bytes.replace(bytes));
+        self.node.memory.gauge.reserved_bytes.fetch_add(change, SeqCst); // wraps to subtract
     }
 
     fn take_overdraft(&self) -> bool {
@@ -239,7 +262,8 @@ impl Attempt {
         if bytes > self.floor_bytes() {
             mimalloc::collect(true);
         }
-        memory.gauge.reserved_bytes.fetch_sub(self.progress.reserved_bytes.take(), SeqCst);
+        self.progress.large_step.set(None);
+        self.reserve(0);
         memory.slow_reads.charged_bytes.fetch_sub(bytes, SeqCst);
         bytes
     }
@@ -252,6 +276,8 @@ impl Attempt {
 
 impl Supervisor for Attempt {
     fn allows_work(&self, visits: usize) -> bool {
+        // Work on short elements can round down to no visits at all.
+        self.progress.next_check.update(|it| it.saturating_sub(1));
         visits < self.progress.next_check.get() || self.allows(|| self.check(visits))
     }
 
