@@ -115,7 +115,6 @@ pub use server::Server;
 
 pub mod docs;
 pub mod lab;
-pub mod node;
 pub mod sim;
 
 // Public for the binary, the tests and released programs.
@@ -136,6 +135,8 @@ pub use compat::root::*;
 // The `lab` feature replaces these modules with copies that contain the mutants.
 #[cfg(not(feature = "lab"))]
 pub mod kv;
+#[cfg(not(feature = "lab"))]
+pub mod node;
 #[cfg(not(feature = "lab"))]
 #[doc(hidden)]
 pub mod protocol;

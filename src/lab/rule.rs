@@ -81,4 +81,6 @@ rules! {
     PlaceBelongsToLastRequest EndedLeaseLeavesQueues LeaseEndsWithAllKeys LockTimeoutIsCommitted
     RenewalCountsFromItsEntry LeaseTimeStopsInOutage OutageEarnsGrace GraceIsBounded
     RestartKeepsWhatOthersNeed
+    PausedPipelineBorrows BorrowedMemoryCountsOnce ApplierWaitsForClients ApplierWaitsForSnapshot
+    WaitersGetFreedMemory StopPassesOnReplies ReplacedStateIsTheSnapshot
 }

@@ -21,7 +21,7 @@ use super::record::{Edit, Mutant};
 use super::tokens::{Token, function_bodies, join, tokenize};
 
 /// The modules that may be mutated. `lib.rs` replaces exactly these with their woven copies.
-pub(super) const MODULES: [&str; 5] = ["kv", "protocol", "raft", "server", "storage"];
+pub(super) const MODULES: [&str; 6] = ["kv", "node", "protocol", "raft", "server", "storage"];
 
 /// Returns the woven text of every file that a mutant edits, or one message for each mutant and
 /// file whose edits do not apply. `read` returns the original text of a file.

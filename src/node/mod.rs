@@ -27,7 +27,7 @@
 //! | `lifecycle/` | recovery before the threads start, and graceful shutdown |
 //! | `logging/` | the log for operators |
 //! | `fast_path.rs` | shortcuts that let a thread do the next short step itself |
-//! | `simulated.rs`, `probe.rs`, `clock.rs` | a node without threads, for the simulator |
+//! | `simulated/`, `probe.rs`, `clock.rs` | a node without threads, for the simulator |
 //! | `services/` | what every request needs: memory, rights, health and counters |
 //! | `events.rs` | what the services and the features do after a batch, at a tick and so on |
 //! | `ext/` | the features, one folder each: backups, MONITOR, pub/sub, TLS and more |

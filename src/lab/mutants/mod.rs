@@ -31,6 +31,7 @@ const FILES: &[(&str, &str)] = &[
     ("jobs/blocking.diff", include_str!("jobs/blocking.diff")),
     ("jobs/redelivery.diff", include_str!("jobs/redelivery.diff")),
     ("locks.diff", include_str!("locks.diff")),
+    ("memory.diff", include_str!("memory.diff")),
     ("storage.diff", include_str!("storage.diff")),
 ];
 

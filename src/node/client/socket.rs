@@ -46,6 +46,8 @@ pub trait SimulatedSocket: Send + Sync {
     fn shut_down(&self, how: Shutdown);
     /// `None` if the connection no longer exists.
     fn unacknowledged_bytes(&self) -> Option<u64>;
+    /// A socket whose size the seed has chosen ignores this.
+    fn limit_unsent_bytes(&self, _bytes: usize) {}
 }
 
 impl ClientSocket {

@@ -58,11 +58,20 @@ features! {
     Repair 6_000: "a damaged server joins again",
     // A feature's position selects its random stream, so add new features here.
     Locks 2_400: "a client gets a lock",
+    ScarceMemory 1_200: "the applier waits for memory",
+    Eviction 0: "a slow client is evicted",
+    StateReplacement 0: "a snapshot is loaded in place of the old state",
 }
 
 impl Feature {
     pub(crate) fn is_high(self, seed: u64) -> bool {
         Random::stream(seed, stream::FEATURES + self as u64).chance(self.share())
+    }
+
+    /// The share of the runs that must exercise it. Runs with scarce memory are slow, and so few.
+    pub(crate) fn percent_min(self) -> u64 {
+        use Feature::{Eviction, ScarceMemory, StateReplacement};
+        if matches!(self, ScarceMemory | Eviction | StateReplacement) { 1 } else { 10 }
     }
 
     /// `high` if the seed turns the feature up, and otherwise `low`.

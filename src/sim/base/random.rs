@@ -37,6 +37,7 @@ pub(crate) mod stream {
     pub(crate) const LARGE_WRITES: u64 = 40;
     pub(crate) const DIALOGS: u64 = 41;
     pub(crate) const COMPACTION: u64 = 42;
+    pub(crate) const MEMORY: u64 = 43;
 
     // One stream per feature: add its number.
     pub(crate) const FEATURES: u64 = 1_000;

@@ -6,9 +6,6 @@ use std::fmt;
 use crate::sim::base::Feature;
 use crate::sim::nemesis::Moment;
 
-/// Each feature must be exercised in this share of the runs.
-const EXERCISED_PERCENT_MIN: u64 = 10;
-
 /// The counts of one run, or of many. `sim --coverage` prints them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Coverage {
@@ -50,7 +47,7 @@ impl Coverage {
     /// too rare.
     pub(crate) fn is_complete(&self) -> bool {
         Moment::weighted().all(|(moment, _)| self.counts.contains_key(&moment))
-            && Feature::ALL.iter().all(|it| self.percent(*it) >= EXERCISED_PERCENT_MIN)
+            && Feature::ALL.iter().all(|it| self.percent(*it) >= it.percent_min())
     }
 
     fn percent(&self, feature: Feature) -> u64 {
@@ -69,7 +66,7 @@ impl fmt::Display for Coverage {
         writeln!(out, "\n{:>17}  feature", "share of runs")?;
         for &feature in Feature::ALL {
             let percent = self.percent(feature);
-            let verdict = if percent < EXERCISED_PERCENT_MIN { " (TOO RARE)" } else { "" };
+            let verdict = if percent < feature.percent_min() { " (TOO RARE)" } else { "" };
             writeln!(out, "{percent:>16}%  {}{verdict}", feature.description())?;
         }
         Ok(())

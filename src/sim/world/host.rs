@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::World;
 use super::disk::{Disk, Startup};
+use super::memory::MemoryModel;
 use super::moments::Noticed;
 use super::node::Job;
 use super::queue::Event;
@@ -66,10 +67,11 @@ pub(super) struct Process {
     pub(super) server: Box<Server>,
     pub(super) state: StateMachine,
     pub(super) node: SimulatedNode,
+    pub(super) memory: MemoryModel,
     /// The number of each client's link, and the clients whose sockets have changed.
     pub(super) links: BTreeMap<ClientId, u32>,
     pub(super) ready_sockets: Vec<ClientId>,
-    /// The clients of a dialog, which have no link, and whether any request has failed during it.
+    /// The clients that have no link, and whether any request has failed during a dialog.
     pub(super) scripted: Vec<ClientId>,
     pub(super) has_failed_request: bool,
     /// What the checkers call each request that a connection has submitted.
@@ -187,13 +189,15 @@ impl World {
         let loan =
             Loan { server: &mut server, machine: &mut state, elapsed: Duration::ZERO, unix_ms };
         let has_joined = self.initial_membership(host).servers().next().is_none();
-        let node = SimulatedNode::new(loan, has_joined, self.redelivers_pops());
+        let memory = MemoryModel::new(self.plan.seed, seed);
+        let node = SimulatedNode::new(loan, has_joined, self.redelivers_pops(), memory.is_scarce());
         self.host_mut(host).process = Some(Process {
             checker: ServerChecker::new(server.raft()),
             noticed: Noticed::at_start(server.raft()),
             server,
             state,
             node,
+            memory,
             links: BTreeMap::new(),
             ready_sockets: Vec::new(),
             scripted: Vec::new(),

@@ -11,7 +11,7 @@ use crate::raft::types::{Entry, Index, Payload};
 use crate::server::apply::Task;
 use crate::server::coverage::{self, Branch};
 use crate::server::executed::{Executed, Finished};
-use crate::sim::base::{CheckResult, Feature, HostId, TICK, id_of};
+use crate::sim::base::{CheckResult, Feature, HostId, Micros, TICK, id_of};
 use crate::sim::check::budget::check_store_limit;
 use crate::sim::check::{
     check_forwarded, check_no_divergence, check_read, check_well_formed, forwarded_requests,
@@ -50,6 +50,7 @@ impl World {
         let durable_term = self.host(host).disk.durable().hard_state.current_term;
         self.rules(host).check_recorded_commit(durable_term);
         self.rules(host).after_tick();
+        self.run_memory(host)?;
         self.tick_node(host)?;
         self.send_removal_notices(host)?;
         self.run_operator(host);
@@ -101,6 +102,7 @@ impl World {
         self.advance_clock(host);
         let batch = self.process(host).batch.take().expect("the applier was sent a batch");
         let has_tasks = !batch.tasks.is_empty();
+        let pause = self.process(host).node.pause_before(&batch);
         self.check_reads(host, &batch.tasks);
         self.process(host).commands = batch.tasks.iter().filter_map(command_index).collect();
         self.with_node(host, |node| {
@@ -108,20 +110,23 @@ impl World {
             has_tasks || node.run_part()
         });
         if has_tasks {
-            self.schedule_execution(host);
+            self.schedule_execution(host, pause.as_micros() as Micros);
         }
         self.follow_node(host)
     }
 
-    fn schedule_execution(&mut self, host: HostId) {
+    fn schedule_execution(&mut self, host: HostId, pause: Micros) {
         let duration_max = self.plan.wake_max.max(self.plan.apply_max[usize::from(host)]);
-        let at = self.now + self.random.between(0, duration_max);
+        let at = self.now + pause + self.random.between(0, duration_max);
         self.queue.push(at, Event::Executed(host, self.host(host).incarnation));
     }
 
     /// Executes the next part of the applier's batch, and reports the results to the server.
     pub(super) fn execute_tasks(&mut self, host: HostId) -> CheckResult {
         self.advance_clock(host);
+        if !self.take_memory_for_part(host)? {
+            return self.finish_step(host);
+        }
         let work_max = Feature::DeferredReads.choose(self.plan.seed, Some(SMALL_QUERY_WORK), None);
         self.process(host).state.query_work_max = work_max;
         if !self.with_node(host, SimulatedNode::run_part) {
@@ -129,6 +134,7 @@ impl World {
         }
         self.process(host).state.query_work_max = None;
         self.follow_node(host)?;
+        self.check_memory(host, 0)?;
         self.follow_orders(host, Vec::new())?;
         self.finish_step(host)
     }
@@ -163,6 +169,7 @@ impl World {
             self.safety.check_state(host, &process.state)?;
         }
         if executed.restored_at.is_some() {
+            process.memory.has_second_state = false;
             self.safety.after_restore(host, process.server.gateway(), applied)?;
         }
         Ok(())

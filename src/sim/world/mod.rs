@@ -27,6 +27,7 @@ mod interruption;
 mod links;
 mod locks;
 mod log_writer;
+mod memory;
 mod moments;
 mod network;
 mod node;
@@ -132,6 +133,8 @@ pub struct World {
     latent: Option<Violation>,
     /// The last reply to the client of `time_trials`.
     trial_reply: Option<Answered>,
+    /// The server that crashes at the end of this step.
+    crashing: Option<HostId>,
     stats: Stats,
     trace: Trace,
     /// The part of the run that a replay shows, and whether the current event is in it.
@@ -199,6 +202,7 @@ impl World {
             waits: WaitChecker::default(),
             latent: None,
             trial_reply: None,
+            crashing: None,
             stats: Stats::default(),
             trace,
             window: None,
@@ -222,6 +226,7 @@ impl World {
         _ = coverage::take_reached(); // other code may have run on this thread
         self.dispatch(event)?;
         self.react()?;
+        self.crash_if_due();
         self.record_cluster();
         self.check_time_advances()
     }

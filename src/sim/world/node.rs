@@ -45,7 +45,8 @@ impl Process {
     /// Whether only a new input or an answer of the gateway could make it send to a client.
     pub(super) fn is_idle_for_clients(&self) -> bool {
         let has_deadline = self.node.has_poll_work(self.elapsed() + Duration::from_secs(3));
-        self.jobs.is_empty() && self.ready_sockets.is_empty() && !has_deadline
+        let awaits_memory = self.memory.is_scarce() && self.node.memory_use().has_waiting_client;
+        self.jobs.is_empty() && self.ready_sockets.is_empty() && !has_deadline && !awaits_memory
     }
 }
 

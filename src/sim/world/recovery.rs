@@ -21,6 +21,7 @@ impl World {
     /// Stops the faults and checks that the cluster recovers in time.
     pub fn recover(&mut self) -> CheckResult {
         self.stop_faults()?;
+        self.run_until_bulk_clients_finish()?;
         let Some(outage) = self.plan.absence else {
             self.run_until_converged()?;
             self.run_until_pops_settle()?;
@@ -123,7 +124,7 @@ impl World {
     }
 
     /// When the last freeze, hung disk and late message is over.
-    fn last_fault_effect(&self) -> Micros {
+    pub(super) fn last_fault_effect(&self) -> Micros {
         let ends = self
             .hosts
             .iter()

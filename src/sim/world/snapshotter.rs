@@ -112,7 +112,8 @@ impl World {
     fn save_snapshot(&mut self, host: HostId, id: SnapshotId, state: &StateMachine) -> CheckResult {
         self.safety.check_state(host, state)?;
         self.check_snapshot_format(host, state)?;
-        let Process { server, snapshotter, .. } = self.process(host);
+        let Process { server, snapshotter, node, .. } = self.process(host);
+        node.end_snapshot();
         let members = server.raft().snapshots().membership_being_written();
         match save(&snapshotter.snapshots, members, id, state) {
             Ok(file) => {
@@ -164,13 +165,20 @@ impl World {
         self.coverage.exercise(Feature::Snapshots);
         self.memberships.check_snapshot(id_of(host), id.last, &file.header().membership)?;
         let bytes = file.length_bytes();
+        let is_beside = self.loads_beside(host);
         let process = self.process(host);
-        process.node.handoff().put_restored(id, state);
         let members = Membership::new(file.header().membership.iter().copied());
         let log = process.server.raft().log();
         let matches = log.term_at(id.last.index) == Some(id.last.term);
         let expected_last = if matches { log.last() } else { id.last };
         if process.server.snapshot_installed(transfer, id, members, bytes) {
+            process.memory.has_second_state |= is_beside;
+            match is_beside {
+                true => process.node.handoff().put_restored(id, state),
+                false => {
+                    process.node.handoff().put_unloaded(id, Box::new(move |_| Ok(state.clone())))
+                }
+            }
             let last = process.server.raft().log().last();
             ensure(
                 last == expected_last,
@@ -178,7 +186,8 @@ impl World {
                 || format!("after snapshot {id}, the log of {} ends at {last}", id_of(host)),
             )?;
             self.memberships.on_restore(host);
-        } else {
+        } else if is_beside {
+            process.node.handoff().put_restored(id, state);
             process.node.handoff().discard_restored(id);
         }
         self.publish_snapshot(host, file);

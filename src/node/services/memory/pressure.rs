@@ -75,25 +75,33 @@ pub fn recall_from_clients(node: &Node, wanted_bytes: u64) -> bool {
 #[inline]
 pub fn wait_while(node: &Node, is_blocked: impl Fn() -> bool) {
     let mut since = None;
-    while is_blocked() && stays_blocked(node, &mut since, &is_blocked) {
+    while is_still_blocked(node, &mut since, &is_blocked) {
         thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// One step of a wait. Nobody waits longer for slow clients than for a stalled one.
-#[cold]
-pub fn stays_blocked(
+/// One step of a wait that has lasted `since` then.
+#[inline]
+pub fn is_still_blocked(
     node: &Node,
     since: &mut Option<Instant>,
-    is_blocked: &dyn Fn() -> bool,
+    is_blocked: impl Fn() -> bool,
 ) -> bool {
+    *since = is_blocked().then(|| free_memory(node, *since, &is_blocked)).filter(|_| is_blocked());
+    since.is_some()
+}
+
+/// Nobody waits longer for slow clients than for a stalled one. Returns the start of that timeout.
+#[cold]
+fn free_memory(node: &Node, since: Option<Instant>, is_blocked: &dyn Fn() -> bool) -> Instant {
     mimalloc::collect(true);
-    if clock::since(*since.get_or_insert_with(clock::now)) >= STALL_TIMEOUT {
-        let must_evict = || recall_from_clients(node, node.memory.budget.recalled_bytes());
-        while is_blocked() && must_evict() && enforcer::evict_largest_unread(node) {
-            mimalloc::collect(true);
-        }
-        *since = None;
+    let since = since.unwrap_or_else(clock::now);
+    if clock::since(since) < STALL_TIMEOUT {
+        return since;
     }
-    is_blocked()
+    let must_evict = || recall_from_clients(node, node.memory.budget.recalled_bytes());
+    while is_blocked() && must_evict() && enforcer::evict_largest_unread(node) {
+        mimalloc::collect(true);
+    }
+    clock::now()
 }

@@ -103,6 +103,9 @@ pub fn release(node: &Node, client: &Client) {
 }
 
 fn limit(client: &Client, bytes: usize) {
+    if let Some(socket) = client.socket.as_simulated() {
+        return socket.limit_unsent_bytes(bytes);
+    }
     limit_unsent_bytes(client.socket.tcp(), (bytes < USUAL_SOCKET_BYTES).then_some(bytes as u32));
 }
 
@@ -156,7 +159,7 @@ impl LastOutput {
 fn may_lose_replies(node: &Node, client: &Client) -> bool {
     // A socket is writable below half of its limit.
     limit(client, 2 * node.memory.budget.sockets.full_bytes());
-    let is_behind = !is_writable(client.socket.tcp());
+    let is_behind = client.socket.as_simulated().is_none() && !is_writable(client.socket.tcp());
     limit(client, USUAL_SOCKET_BYTES);
     is_behind && client.with_connection(|it| it.is_open() && !it.is_listener())
 }

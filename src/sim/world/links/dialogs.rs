@@ -27,6 +27,9 @@ struct Dialog {
 
 impl World {
     pub(in crate::sim) fn run_dialog(&mut self) -> CheckResult {
+        if Feature::ScarceMemory.is_high(self.plan.seed) {
+            return self.run_graceful_stop();
+        }
         let mut random = Random::stream(self.plan.seed, stream::DIALOGS);
         let host = random.position(self.plan.servers) as HostId;
         let is_usual = !Feature::FullStore.is_high(self.plan.seed) && !self.redelivers_pops();

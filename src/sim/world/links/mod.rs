@@ -103,6 +103,8 @@ pub(super) struct Awaited {
     /// The slot of the gateway's request that stands for it. Among merged reads, also its position.
     submitted: Option<(Slot, Option<usize>)>,
     answer: Option<Answer>,
+    /// It is a slow read, at a server with little memory.
+    may_lose_view: bool,
 }
 
 #[derive(Debug)]
@@ -174,7 +176,13 @@ impl Link {
         self.sent_bytes += bytes.len() as u64;
         self.socket.lock().sent.extend(bytes);
         let (ends_at, submitted, answer) = (self.sent_bytes, None, None);
-        self.awaited.push_back(Awaited { purpose, ends_at, submitted, answer });
+        self.awaited.push_back(Awaited {
+            purpose,
+            ends_at,
+            submitted,
+            answer,
+            may_lose_view: false,
+        });
     }
 
     /// A refusal extends to a SELECT behind it. Once its reply is on the way, the next request

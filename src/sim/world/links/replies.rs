@@ -82,7 +82,7 @@ impl World {
     ) -> CheckResult {
         let Answered { client, slot, answer } = it;
         let Some(number) = self.link_at(host, *client) else { return Ok(()) };
-        let link = self.link(number);
+        let (is_scarce, link) = (self.process(host).memory.is_scarce(), self.link(number));
         if let Role::Consumer(wait) = link.role
             && !link.in_gateway.contains_key(slot)
         {
@@ -104,6 +104,7 @@ impl World {
         )?;
         for awaited in &mut link.awaited {
             let Some((_, part)) = awaited.submitted.filter(|it| it.0 == *slot) else { continue };
+            awaited.may_lose_view = is_scarce && matches!(answer, Answer::Deferred(_));
             awaited.answer =
                 Some(match (part, answer.is_done().then(|| to_reply(answer.clone()))) {
                     (Some(at), Some(Reply::List(mut all))) => Answer::Done(all.swap_remove(at)),
@@ -175,6 +176,9 @@ impl World {
         bytes: &[u8],
         arrived_bytes: u64,
     ) -> CheckResult {
+        if bytes.starts_with(b"-TRYAGAIN the memory for clients") {
+            self.check_refusal(self.links.all[&number].host)?;
+        }
         let link = self.links.all.get_mut(&number).expect("the link exists");
         let outcome = link.judge(&awaited, bytes)?;
         if bytes[0] == b'-' {
@@ -218,6 +222,10 @@ impl Link {
         let text = || format!("{} arrives for {awaited:?}", bytes.escape_ascii());
         let has_code = |code: &str| bytes[1..].starts_with(code.as_bytes());
         let is_checked = matches!(awaited.purpose, Purpose::Operation(..) | Purpose::Wait(..));
+        // A server that replaces its state refuses the slow reads of the old state.
+        if has_code("OOM this read") && awaited.may_lose_view {
+            return Ok(Outcome::Rejected);
+        }
         if is_checked && awaited.submitted.is_some() {
             let expected = awaited.answer.clone().map(|answer| match to_reply(answer) {
                 Reply::Watched { .. } => Reply::Ok,

@@ -95,7 +95,11 @@ mod tests {
     #[test]
     fn inquiries_keep_their_bytes() {
         fn check<T: Serialize + DeserializeOwned>(name: &str) {
-            let lines = include_str!("../../../../../tests/data/golden/messages.txt").lines();
+            let lines = include_str!(concat!(
+                env!("CARGO_MANIFEST_DIR"),
+                "/tests/data/golden/messages.txt"
+            ))
+            .lines();
             let pins: Vec<_> =
                 lines.filter(|it| it.split([':', ' ']).next() == Some(name)).collect();
             assert!(!pins.is_empty(), "no line for {name}");

@@ -177,9 +177,8 @@ fn run(node: &Arc<Node>) {
     }
 }
 
-/// Runs all queued reads on this thread.
-pub fn run_queued(node: &Arc<Node>) {
-    let reads = &node.memory.slow_reads;
-    let next = || reads.take(&mut *reads.levels.lock());
-    std::iter::from_fn(next).for_each(|(level, read)| attempt::run(node, level, read));
+/// Runs a queued read on this thread. Returns whether there was one.
+pub fn run_next(node: &Arc<Node>) -> bool {
+    let next = node.memory.slow_reads.take(&mut *node.memory.slow_reads.levels.lock());
+    next.map(|(level, read)| attempt::run(node, level, read)).is_some()
 }

@@ -8,12 +8,14 @@
 //! [probe](super::probe) hands AUTH and the commands that block to the simulator, which completes
 //! them here.
 
-use std::{fmt, mem};
+mod memory;
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
+use std::{fmt, mem};
 
+pub use self::memory::{MemoryUse, SMALL_MEMORY_BYTES};
 use super::apply::Execution;
 pub use super::client::socket::SimulatedSocket;
 pub use super::client::to_reply;
@@ -27,7 +29,7 @@ use super::ext::redelivery::settler::Settler;
 use super::notifier::{Wakeups, notifier};
 use super::probe::Probe;
 pub use super::probe::{Observation, Submitted};
-use super::services::memory::slow_reads;
+use super::services::memory::socket_buffers;
 pub use super::shared_server::ApplyBatch;
 use super::shared_server::{Channels, Outputs, SharedServer};
 use super::snapshots::handoff::SharedHandoff;
@@ -59,6 +61,7 @@ pub struct SimulatedNode {
     poll_queue: Arc<PollQueue>,
     publisher: Publisher,
     settler: Settler,
+    memory: memory::Threads,
 }
 
 /// What the simulator lends to a node.
@@ -72,7 +75,12 @@ pub struct Loan<'a> {
 
 impl SimulatedNode {
     /// `has_joined` says that the server has joined a running cluster.
-    pub fn new(loan: Loan<'_>, has_joined: bool, redelivers_pops: bool) -> SimulatedNode {
+    pub fn new(
+        loan: Loan<'_>,
+        has_joined: bool,
+        redelivers_pops: bool,
+        is_small: bool,
+    ) -> SimulatedNode {
         static DEFAULTS: LazyLock<ServerConfig> = LazyLock::new(ServerConfig::by_default);
         let mut config = DEFAULTS.clone();
         (config.tuning.fast_paths, config.redis.redeliver_pops) = (false, redelivers_pops);
@@ -94,7 +102,10 @@ impl SimulatedNode {
         let setup = Setup {
             shares: &Arc::default(),
             config: &config,
-            plan: &MemoryPlan::new(MEMORY_BYTES, &config),
+            plan: &MemoryPlan::new(
+                if is_small { SMALL_MEMORY_BYTES } else { MEMORY_BYTES },
+                &config,
+            ),
             host: Host { server: id.0, incarnation },
             has_joined,
             server: &Arc::new(shared),
@@ -107,9 +118,19 @@ impl SimulatedNode {
         let poller = Poller::new(None, Arc::clone(&poll_queue));
         let publisher = Publisher::new(&node);
         clock::SIMULATED.set(None);
-        let (execution, settler) = Default::default();
+        let (execution, settler, memory) = Default::default();
 
-        SimulatedNode { node, started, batches, execution, poller, poll_queue, publisher, settler }
+        SimulatedNode {
+            node,
+            started,
+            batches,
+            execution,
+            poller,
+            poll_queue,
+            publisher,
+            settler,
+            memory,
+        }
     }
 
     /// Calls `work`, which may use the methods that need a loan.
@@ -186,12 +207,13 @@ impl SimulatedNode {
         }
         self.node.blocking.update_if_any(|waiters| waiters.check_invariants());
         self.publisher.pass_on_queue();
-        slow_reads::run_queued(&self.node);
+        self.run_memory_threads();
     }
 
     pub fn accept(&mut self, socket: Arc<dyn SimulatedSocket>) -> ClientId {
         let (socket, address) = (ClientSocket::simulated(socket), ([192, 0, 2, 1], 1).into());
         let client = client_acceptor::create_client(&self.node, socket, address);
+        socket_buffers::divide(&self.node, &client);
         assert!(self.node.clients.add(&client), "no run has that many connections");
         client.use_polling_driver(&self.poll_queue);
         client.id
