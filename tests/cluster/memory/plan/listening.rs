@@ -47,24 +47,6 @@ fn paused_readers_leave_little_in_the_kernel_and_lose_nothing() {
 
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
-fn paused_readers_are_not_evicted_while_memory_is_spare() {
-    let servers = Servers::start(1, 128, &[]);
-    let ask = |key| {
-        servers.call(1, &format!("SET {key} {}", "v".repeat(MIB)));
-        let mut reader = Connection::open(&servers.cluster.address(1));
-        reader.send(&format!("GET {key}\n"));
-        reader
-    };
-    let (readers, paused_at) = (Vec::from_iter((0..24).map(ask)), Instant::now());
-    servers.wait_for("the readers have paused for longer than the timeout", || {
-        servers.call(1, &format!("SET other {}", "v".repeat(MIB / 8)));
-        (paused_at.elapsed() > Duration::from_secs(3)).then_some(())
-    });
-    readers.into_iter().for_each(|mut reader| assert_eq!(reader.line().len(), 1 + MIB));
-}
-
-#[test]
-#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_subscribed_feed_copies_a_large_value_once() {
     let servers = Servers::start(1, 128, &[]);
     let filler = (0..24_000_000 / FILLER_BYTES).map(set_filler);

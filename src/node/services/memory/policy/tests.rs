@@ -71,6 +71,12 @@ fn the_applier_waits_only_for_memory_that_it_needs_and_that_will_be_freed() {
         ("one overdraft is usual", unread(180, 60), script, None),
         ("replies beside a fragmented heap", unread(235, 25), script, Some(Clients)),
         ("a few replies are not the cause", unread(240, 10), script, None),
+        (
+            "replies beside as many requests",
+            Measured { unread_bytes: 50 * MIB, ..uploads },
+            script,
+            Some(Clients),
+        ),
         ("only the applier frees requests", uploads, script, None),
         ("a sort that fits", reading(114, 0), beside_sort, None),
         ("a sort that takes the entry's memory", reading(114, 100), beside_sort, Some(Reads)),
@@ -178,6 +184,8 @@ fn a_stalled_client_is_evicted_only_if_that_helps_others_that_lack_memory() {
         ("paused pipelines on an empty server", spare, vec![worker; 15], vec![]),
         ("beyond an explicit budget", spare, vec![by_setting(0)], vec![0]),
         ("what a socket would have held", spare, vec![by_setting(3900)], vec![]),
+        ("twice what a socket holds", spare, vec![by_setting(2000)], vec![0]),
+        ("the others can take turns", load(180, 200, 1), vec![worker], vec![]),
         ("little is left for the others", load(195, 200, 1), vec![worker], vec![0]),
         ("nobody needs the rest", load(195, 200, 0), vec![worker], vec![]),
         ("a lone pipeline", full, vec![Stall { is_waiting: true, ..worker }], vec![]),
@@ -190,6 +198,7 @@ fn a_stalled_client_is_evicted_only_if_that_helps_others_that_lack_memory() {
         ("it keeps the overdraft", full, vec![Stall { has_overdraft: true, ..small }], vec![0]),
         ("a far larger one is about to go", full, vec![worker, stall(90_000, 100)], vec![]),
         ("the rest is not worth it", full, vec![worker, stall(1000, 3000)], vec![0]),
+        ("many of a similar size", full, vec![stall(5000, 600), stall(4000, 600)], vec![0, 1]),
         ("only the largest get less time", full, vec![stall(9000, 600), stall(4000, 600)], vec![0]),
     ] {
         let candidates = load.candidates(stalls.into_iter().enumerate().collect(), ms(500));
@@ -230,6 +239,8 @@ fn a_snapshot_speeds_up_and_then_slows_the_writes_gradually() {
     // The store, what is used at the start and now, the log's growth, and the progress in percent.
     for (case, [store, start, now, log, percent], is_urgent, pause_ms) in [
         ("no writes", [70, 76, 76, 0, 0], false, 0..1),
+        ("no writes until the end", [70, 76, 76, 0, 100], false, 0..1),
+        ("a store from a larger server", [260, 266, 266, 0, 0], true, 500..501),
         ("a few writes", [70, 76, 79, 0, 0], false, 0..1),
         ("in step with the progress", [70, 76, 106, 0, 90], false, 0..1),
         ("slightly ahead of it", [70, 76, 84, 0, 0], true, 0..1),
