@@ -15,7 +15,7 @@ use super::links::Links;
 use super::logging::sampler::LogSampler;
 use super::peers::Peers;
 use super::services::memory::shares::{PoolLimit, Shares};
-use super::services::{auth, memory, overload, problems, readiness, stats};
+use super::services::{auth, conditions, memory, problems, readiness, stats};
 use super::shared_server::SharedServer;
 use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
@@ -51,7 +51,7 @@ pub struct Node {
     // Each of these fields has the name of its folder in `services`.
     pub auth: Arc<auth::Auth>,
     pub memory: memory::Memory,
-    pub overload: overload::Overloads,
+    pub conditions: conditions::Conditions,
     pub problems: problems::Problems,
     pub readiness: readiness::Readiness,
     pub stats: Arc<stats::Stats>,

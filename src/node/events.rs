@@ -21,7 +21,7 @@ use super::ext::{
     replay, rollback, sentinel, tls, tracking,
 };
 use super::probe::Observation;
-use super::services::{auth, memory, overload, readiness};
+use super::services::{auth, conditions, memory, readiness};
 use crate::kv::store::Event;
 use crate::kv::{ReadClock, StateMachine};
 use crate::protocol::Session;
@@ -192,7 +192,7 @@ pub fn tick(node: &Node, now: Instant, has_ticked: bool) -> Due {
             sentinel::tick(node);
         }
         rollback::tick(node);
-        overload::tick(node);
+        conditions::tick(node);
         memory::lend_to_log(node);
         memory::pacing::tick(node);
     }
@@ -236,7 +236,7 @@ pub fn inquiry_received(
         Topic::Bootstrap => membership::bootstrap::inquiries::answer(node, &request),
         Topic::Relay => membership::commands::relay::answer(node, &request),
         Topic::Clients => client_list::remote::answer(node, &request),
-        Topic::Overload => overload::answer(node, &request),
+        Topic::Overload => conditions::answer(node, &request),
         Topic::Report => dashboard::answer_peer(node, &request, origin),
     }
 }

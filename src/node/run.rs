@@ -11,7 +11,7 @@ use super::error::{ServeError, ShutdownReason};
 use super::events;
 use super::ext::membership::bootstrap::{self, WhenEmpty};
 use super::ext::{faults, http, rollback, tls};
-use super::lifecycle::descriptors::Budget;
+use super::lifecycle::descriptors::DescriptorLimits;
 use super::lifecycle::inputs::Inputs;
 use super::lifecycle::progress::Progress;
 use super::lifecycle::{listen, recovery, service_manager, shutdown};
@@ -63,11 +63,11 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     let (clients, peers) = listen::bind(config)?;
     let addresses = [listen::address(&clients)?, listen::address(&peers)?];
     let mut progress = Progress::new("verifying the newest snapshot");
-    let budget = Budget::new(config, &memory::available::plan(config));
-    let peers = PeerPort::start(peers, peer_tls(config, credentials), budget.peer_handshakes)?;
-    let http = http::start(config, addresses[0], credentials, budget, progress.clone())?;
+    let descriptors = DescriptorLimits::new(config, &memory::available::plan(config));
+    let peers = PeerPort::start(peers, peer_tls(config, credentials), descriptors.peer_handshakes)?;
+    let http = http::start(config, addresses[0], credentials, descriptors, progress.clone())?;
     let (faults, clients) = faults::start(config, clients, &peers, &mut progress, &sighups)?;
-    let clients = ClientPort::start(clients, config, credentials, budget, progress.clone())?;
+    let clients = ClientPort::start(clients, config, credentials, descriptors, progress.clone())?;
 
     let recover =
         |config: &_, directory: &DataDirectory| recovery::recover(config, directory, &progress);
@@ -82,8 +82,12 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     is_starting.store(false, Ordering::Release);
 
     let optional_ports = [http.address(), clients.sentinel_address];
-    let node =
-        start_threads(&config, state, storage, Started { inputs, budget, faults, http, shutdown })?;
+    let node = start_threads(
+        &config,
+        state,
+        storage,
+        Started { inputs, descriptors, faults, http, shutdown },
+    )?;
     let needs_password = node.auth.directory.requires_authentication();
     listen::warn_if_unprotected(&config, addresses, optional_ports, needs_password);
     peers.serve_with(RunningService { node: Arc::clone(&node), events: Default::default() });

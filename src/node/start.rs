@@ -13,13 +13,13 @@ use super::ext::{
     backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, monitor,
     pubsub, redelivery, replay, reports, rollback, scripts, sentinel, tracking,
 };
-use super::lifecycle::descriptors::Budget;
+use super::lifecycle::descriptors::DescriptorLimits;
 use super::lifecycle::inputs::Inputs;
 use super::lifecycle::recovery::{RecoveredState, Storage};
 use super::links::Links;
 use super::notifier::notifier;
 use super::peers::Peers;
-use super::services::{auth, memory, overload, problems, readiness, stats};
+use super::services::{auth, conditions, memory, problems, readiness, stats};
 use super::shared_server::{Channels, SharedServer};
 use super::snapshots::files::SnapshotFiles;
 use super::snapshots::handoff::SharedHandoff;
@@ -32,7 +32,7 @@ use crate::storage::disk::Urgency;
 /// What exists before recovery.
 pub struct Started {
     pub inputs: Inputs,
-    pub budget: Budget,
+    pub descriptors: DescriptorLimits,
     pub faults: Arc<faults::Faults>,
     pub http: http::HttpPort,
     pub shutdown: Sender<ShutdownReason>,
@@ -44,7 +44,7 @@ pub fn start_threads(
     config: &ServerConfig,
     state: RecoveredState,
     storage: Storage,
-    Started { inputs, budget, faults, http, shutdown }: Started,
+    Started { inputs, descriptors, faults, http, shutdown }: Started,
 ) -> Result<Arc<Node>, ServeError> {
     let RecoveredState { server, machine, identity, known_peers, founding, snapshot, plan } = state;
     let Storage { log_files, snapshots, replay_watch } = storage;
@@ -73,17 +73,17 @@ pub fn start_threads(
     // The threads.
     let snapshot_urgency = log_files.snapshot_urgency.clone();
     ticker::start(threads)?;
-    log_writer::start(setup, log_files, budget.recycled_segments, writes)?;
+    log_writer::start(setup, log_files, descriptors.recycled_segments, writes)?;
     threads.spawn_with_stack("applier", applier::STACK_BYTES, move |node| {
         applier::run(node, &batches)
     })?;
     threads.spawn("snapshotter", move |node| snapshotter::run(node, snapshots, &snapshot_work))?;
     threads.spawn("sampler", |node| sampler::run(node))?;
-    let pollers = client_poller::prepare(threads, budget.pollers)?;
+    let pollers = client_poller::prepare(threads, descriptors.pollers)?;
 
     // What they share.
     let peers = Peers::new(config, identity, known_peers, founding, &server, inputs.tls.as_ref());
-    let mut node = assemble(setup, budget.clients, snapshot_urgency, inputs.password)?;
+    let mut node = assemble(setup, descriptors.clients, snapshot_urgency, inputs.password)?;
     node.clients.leaves_answers = pollers.are_several();
     let node = Node {
         pollers,
@@ -137,7 +137,7 @@ pub fn assemble(
         membership: RealOnly(None),
         memory,
         monitor: monitor::start(setup),
-        overload: overload::start(setup),
+        conditions: conditions::start(setup),
         problems: problems::start(),
         pubsub: pubsub::start(setup),
         readiness: readiness::start(setup),

@@ -126,7 +126,7 @@ pub struct Server {
     read_leases: ext::read_lease::ReadLeases,
     lease_time: ext::lease_time::LeaseTime,
     versions: ext::upgrade::Versions,
-    budgets: ext::budget::Budgets,
+    budgets: ext::budget::BudgetReports,
     restored: Option<ext::restore::Restored>,
     places: ext::roster::Places,
     space: ext::space::FullDisks,

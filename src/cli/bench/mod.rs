@@ -52,7 +52,7 @@ use targets::Targets;
 
 /// File descriptors needed besides the clients' sockets: the poller, the connections for STATUS
 /// and the standard streams.
-const DESCRIPTORS_RESERVED: usize = 16;
+const OWN_DESCRIPTORS: usize = 16;
 
 /// Runs the benchmark, calling `on_progress` once a second. Setting `stop` ends the run early, with
 /// a report of what was measured so far.
@@ -83,7 +83,7 @@ pub(crate) fn measure(
 
 /// Fails unless every client can have a socket: with fewer, the run would measure a different load.
 fn raise_descriptor_limit(clients: usize) -> Result<(), BenchError> {
-    let needed = (clients + DESCRIPTORS_RESERVED) as u64;
+    let needed = (clients + OWN_DESCRIPTORS) as u64;
     let shortfall = || getrlimit(Resource::Nofile).current.filter(|allowed| *allowed < needed);
     let hard = getrlimit(Resource::Nofile).maximum;
     let set_soft = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum: hard });

@@ -3,7 +3,7 @@
 //! The table is not part of the store. It evicts its oldest clients instead of refusing new ones,
 //! so counting it would only make the store full. From cluster version 7 on, it is kept in
 //! proportion to the servers' memory and to the store's limit in two other ways. From version 8
-//! on, the members state a limit for the table, which [`Shares`] divides among its parts.
+//! on, the members state a limit for the table, which [`OnceLimits`] divides among its parts.
 
 use crate::config::limits::{
     ONCE_BYTES_MAX, ONCE_GENERATIONS_MAX, ONCE_LARGE_BYTES_MAX, ONCE_LARGE_CLIENT_BYTES,
@@ -46,18 +46,18 @@ const EVICTED_BYTES_MIN: usize = 3 * GENERATION_BYTES;
 
 /// The limits on the parts of the table. How they are computed is part of the log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Shares {
+pub(super) struct OnceLimits {
     pub(super) ordinary_bytes: usize,
     pub(super) large_bytes: usize,
     /// The number of full generations of evicted clients.
     pub(super) generations: usize,
 }
 
-impl Shares {
+impl OnceLimits {
     /// The ordinary clients get half of what is not kept under any limit, up to their usual limit.
     /// Most of the remainder goes to further generations, because a forgotten name can execute a
     /// command twice, while a forgotten reply is only unknown.
-    pub(super) fn of(bytes: u64) -> Shares {
+    pub(super) fn of(bytes: u64) -> OnceLimits {
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         let spare_bytes = bytes.saturating_sub(EVICTED_BYTES_MIN);
         let floor_bytes = (bytes / 2).min(GENERATION_BYTES);
@@ -65,7 +65,7 @@ impl Shares {
         let remainder = spare_bytes.saturating_sub(ordinary_bytes);
         let further = (remainder / 4 * 3 / GENERATION_BYTES).min(ONCE_GENERATIONS_MAX - 1);
         let large_bytes = (remainder - further * GENERATION_BYTES).min(ONCE_LARGE_BYTES_MAX);
-        Shares { ordinary_bytes, large_bytes, generations: 1 + further }
+        OnceLimits { ordinary_bytes, large_bytes, generations: 1 + further }
     }
 
     /// A client above this size counts as large, so that it cannot evict all ordinary ones.
@@ -81,17 +81,17 @@ mod tests {
     #[test]
     fn the_shares_fit_in_the_limit_and_reach_the_usual_sizes_at_290_mib() {
         for mib in 4..400 {
-            let Shares { ordinary_bytes, large_bytes, generations } = Shares::of(mib << 20);
+            let OnceLimits { ordinary_bytes, large_bytes, generations } = OnceLimits::of(mib << 20);
             let evicted_bytes = EVICTED_BYTES_MIN + (generations - 1) * GENERATION_BYTES;
             assert!((ordinary_bytes + large_bytes + evicted_bytes) as u64 <= mib << 20, "{mib}");
         }
-        let usual = Shares {
+        let usual = OnceLimits {
             ordinary_bytes: ONCE_BYTES_MAX,
             large_bytes: ONCE_LARGE_BYTES_MAX,
             generations: ONCE_GENERATIONS_MAX,
         };
-        assert_eq!([290 << 20, u64::MAX].map(Shares::of), [usual; 2]);
-        assert_ne!(Shares::of(289 << 20), usual);
-        assert_eq!(Shares::of(0).generations, 1);
+        assert_eq!([290 << 20, u64::MAX].map(OnceLimits::of), [usual; 2]);
+        assert_ne!(OnceLimits::of(289 << 20), usual);
+        assert_eq!(OnceLimits::of(0).generations, 1);
     }
 }

@@ -23,7 +23,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use super::Capacity;
-use super::capacity::Shares;
+use super::capacity::OnceLimits;
 use super::evicted::EvictedClients;
 use crate::config::limits::{
     ONCE_BYTES_MAX, ONCE_CLIENTS_MAX, ONCE_IDLE_MS_MAX, ONCE_LARGE_BYTES_MAX,
@@ -59,7 +59,7 @@ pub(in crate::kv) struct OnceTable {
     sum: Sum,
     pub(in crate::kv) evicted: EvictedClients,
     /// `None` until the members have stated a limit, from cluster version 8 on.
-    shares: Option<Shares>,
+    shares: Option<OnceLimits>,
 }
 
 /// The state kept for one client.
@@ -94,8 +94,8 @@ impl Client {
     }
 
     /// Its size if it is large, or else 0.
-    fn large_bytes(&self, shares: Option<Shares>) -> usize {
-        let bytes_max = shares.map_or(ONCE_LARGE_CLIENT_BYTES, Shares::large_client_bytes);
+    fn large_bytes(&self, shares: Option<OnceLimits>) -> usize {
+        let bytes_max = shares.map_or(ONCE_LARGE_CLIENT_BYTES, OnceLimits::large_client_bytes);
         if self.bytes > bytes_max { self.bytes } else { 0 }
     }
 
@@ -200,7 +200,7 @@ impl OnceTable {
 
     /// Sets the limit on [`memory_bytes`](Self::memory_bytes). It evicts nothing.
     pub(in crate::kv) fn set_limit(&mut self, bytes: Option<u64>) {
-        self.shares = bytes.map(Shares::of);
+        self.shares = bytes.map(OnceLimits::of);
         self.large_bytes = self.clients.values().map(|it| it.large_bytes(self.shares)).sum();
     }
 
@@ -312,7 +312,7 @@ impl OnceTable {
     fn is_over_limit(&self, version: ClusterVersion, bytes_max: usize) -> bool {
         let exempt_bytes = if version >= since::LARGE_ONCE_REPLIES { self.large_bytes } else { 0 };
         let (bytes, clients) = (self.bytes - exempt_bytes, self.clients.len());
-        let exceeds = |it: Shares| bytes + clients * INDEX_BYTES > it.ordinary_bytes;
+        let exceeds = |it: OnceLimits| bytes + clients * INDEX_BYTES > it.ordinary_bytes;
         clients > ONCE_CLIENTS_MAX
             || clients > 1 && (bytes > bytes_max || self.shares.is_some_and(exceeds))
     }

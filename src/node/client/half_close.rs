@@ -1,8 +1,8 @@
-//! A FEED, a long read or a blocking command whose client has stopped sending.
+//! A FEED, a slow read or a blocking command whose client has stopped sending.
 //!
 //! A client that shuts down its sending side, as `nc -N` does, and one that closes its socket look
 //! the same: the input ends. The feed goes on for both, and only a later error on the socket shows
-//! that nobody is listening. So do a long read and the wait of a line client. Any other blocked
+//! that nobody is listening. So do a slow read and the wait of a line client. Any other blocked
 //! client counts as disconnected, because an element that is popped for nobody is lost.
 
 use std::io;

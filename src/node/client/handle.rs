@@ -186,7 +186,7 @@ impl Client {
         self.with_connection(|connection| {
             connection.meter().set_time(now);
             answers.into_iter().for_each(|(slot, answer)| connection.accept_answer(slot, answer));
-            connection.needs_query_thread()
+            connection.needs_slow_read_thread()
         })
     }
 

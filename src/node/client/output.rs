@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::kv::reply::Reply;
-use crate::node::services::memory::budget::{ChargedValue, MemoryBudget};
+use crate::node::services::memory::budget::{ChargedValue, ClientBudget};
 use crate::protocol::wire::{DeferredValue, Sink};
 
 /// A value up to this length is always copied. The store hands out copies of such values anyway
@@ -35,7 +35,7 @@ const FULL_CHUNK_BYTES: usize = CHUNK_BYTES - 2 * SHORT_VALUE_BYTES_MAX;
 
 /// Encoded bytes, with values to be inserted between them.
 pub struct Output {
-    budget: Arc<MemoryBudget>,
+    budget: Arc<ClientBudget>,
     /// The encoded bytes are those of the full chunks, and then those of the buffer.
     chunks: VecDeque<Vec<u8>>,
     chunks_bytes: usize,
@@ -83,7 +83,7 @@ impl Insertion {
 }
 
 impl Output {
-    pub fn new(budget: &Arc<MemoryBudget>) -> Output {
+    pub fn new(budget: &Arc<ClientBudget>) -> Output {
         Output {
             budget: Arc::clone(budget),
             chunks: VecDeque::new(),
@@ -103,7 +103,7 @@ impl Output {
     }
 
     /// The budget to which values are charged.
-    pub fn budget(&self) -> &Arc<MemoryBudget> {
+    pub fn budget(&self) -> &Arc<ClientBudget> {
         &self.budget
     }
 
@@ -284,7 +284,7 @@ mod tests {
             [Reply::Map(pairs()), Reply::Set(vec![value(), value()]), Reply::Pairs(pairs())]
         {
             for protocol in [Protocol::Line(LineEnd::Lf), Protocol::Resp2, Protocol::Resp3] {
-                let mut output = Output::new(&MemoryBudget::unlimited());
+                let mut output = Output::new(&ClientBudget::unlimited());
                 protocol.encode_into(&reply, &mut output);
                 assert_eq!(output.shared_bytes(), 2 << 20);
             }
@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn a_long_backlog_takes_little_more_memory_than_its_length() {
-        let mut output = Output::new(&MemoryBudget::unlimited());
+        let mut output = Output::new(&ClientBudget::unlimited());
         for _ in 0..5000 {
             Protocol::Resp2.encode_into(&Reply::Value(vec![b'x'; 500].into()), &mut output);
             let capacity: usize =
@@ -310,7 +310,7 @@ mod tests {
             replies in vec((reply(), any::<bool>(), any::<bool>()), 1..5),
             writes in vec((1..600_usize, 0..5_usize), 1..8),
         ) {
-            let budget = MemoryBudget::unlimited();
+            let budget = ClientBudget::unlimited();
             let mut output = Output::new(&budget);
             let (mut expected, mut sent, mut chunk) = (Vec::new(), Vec::new(), Vec::new());
             let mut writes = writes.into_iter().cycle();

@@ -15,7 +15,7 @@ use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::Watch;
-use crate::node::services::memory::budget::MemoryBudget;
+use crate::node::services::memory::budget::ClientBudget;
 use crate::node::services::stats::Stats;
 use crate::node::services::stats::meter::{Arrival, RequestMeter, RequestOutcome};
 use crate::protocol::acl::KeyFilter;
@@ -173,7 +173,7 @@ impl Response {
 impl ReplyQueue {
     pub fn new(
         limits: &LimitsSection,
-        budget: &Arc<MemoryBudget>,
+        budget: &Arc<ClientBudget>,
         stats: &Arc<Stats>,
         now: Instant,
     ) -> ReplyQueue {
@@ -290,7 +290,7 @@ impl ReplyQueue {
             || budget.drops_listener(bytes, fair_bytes)
     }
 
-    pub fn budget(&self) -> &Arc<MemoryBudget> {
+    pub fn budget(&self) -> &Arc<ClientBudget> {
         self.output.budget()
     }
 
@@ -502,7 +502,7 @@ impl ReadWindow {
     }
 
     /// Whether there is space for another request.
-    fn is_open(&self, budget: &MemoryBudget) -> bool {
+    fn is_open(&self, budget: &ClientBudget) -> bool {
         self.reads < (self.reads_max / SHRINK_FACTOR).max(1)
             || self.reads < self.reads_max && budget.is_plentiful(0)
     }

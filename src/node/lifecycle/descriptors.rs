@@ -58,7 +58,7 @@ const OPTIONAL_SHARE: usize = 16;
 
 /// How many descriptors each use may hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Budget {
+pub struct DescriptorLimits {
     pub clients: usize,
     /// Pending handshakes on the client port, even while all client connections are open.
     pub client_handshakes: usize,
@@ -71,9 +71,9 @@ pub struct Budget {
     pub pollers: usize,
 }
 
-impl Budget {
+impl DescriptorLimits {
     /// Raises the soft limit to the hard limit, and divides it.
-    pub fn new(config: &ServerConfig, plan: &MemoryPlan) -> Budget {
+    pub fn new(config: &ServerConfig, plan: &MemoryPlan) -> DescriptorLimits {
         let (clients_wanted, peers) = (config.limits.connections, config.members.len() - 1);
         let has_client_tls = config.client_tls() != TlsMode::Off;
         let hard = getrlimit(Resource::Nofile).maximum;
@@ -90,8 +90,9 @@ impl Budget {
         };
         let for_pollers = FOR_POLLER * pollers.saturating_sub(1) as u64;
         let rest = rest.map(|rest| rest.saturating_sub(for_sentinel + for_pollers));
-        let budget = Budget::divide(clients_wanted, peers + NEW_PEERS_MAX, has_client_tls, rest);
-        Budget { http_connections, pollers, ..budget }
+        let budget =
+            DescriptorLimits::divide(clients_wanted, peers + NEW_PEERS_MAX, has_client_tls, rest);
+        DescriptorLimits { http_connections, pollers, ..budget }
     }
 
     fn divide(
@@ -99,7 +100,7 @@ impl Budget {
         peers: usize,
         has_client_tls: bool,
         limit: Option<u64>,
-    ) -> Budget {
+    ) -> DescriptorLimits {
         let limit = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
         let peer_handshakes = PEER_HANDSHAKES_MAX.min(limit / OPTIONAL_SHARE);
         let recycled_segments = RECYCLED_SEGMENTS_MAX.min(limit / OPTIONAL_SHARE);
@@ -111,12 +112,12 @@ impl Budget {
         };
         let clients =
             clients_wanted.min(limit.saturating_sub(others + for_tls + client_handshakes));
-        Budget {
+        DescriptorLimits {
             clients,
             client_handshakes,
             peer_handshakes,
             recycled_segments,
-            ..Budget::default()
+            ..DescriptorLimits::default()
         }
     }
 }
@@ -150,23 +151,24 @@ mod tests {
     /// S65
     #[test]
     fn clients_leave_the_journal_and_the_peers_their_descriptors() {
-        let plenty = Budget {
+        let plenty = DescriptorLimits {
             clients: 4096,
             client_handshakes: 0,
             peer_handshakes: 64,
             recycled_segments: 10,
-            ..Budget::default()
+            ..DescriptorLimits::default()
         };
-        assert_eq!(Budget::divide(4096, 2, false, None), plenty);
-        assert_eq!(Budget::divide(4096, 2, false, Some(1 << 20)), plenty);
-        let some = Budget { clients: 1024 - 28 - 8 - 4 - 64 - 10, ..plenty };
-        assert_eq!(Budget::divide(4096, 2, false, Some(1024)), some);
-        let with_tls = Budget { clients: some.clients - 3 - 64, client_handshakes: 64, ..some };
-        assert_eq!(Budget::divide(4096, 2, true, Some(1024)), with_tls);
+        assert_eq!(DescriptorLimits::divide(4096, 2, false, None), plenty);
+        assert_eq!(DescriptorLimits::divide(4096, 2, false, Some(1 << 20)), plenty);
+        let some = DescriptorLimits { clients: 1024 - 28 - 8 - 4 - 64 - 10, ..plenty };
+        assert_eq!(DescriptorLimits::divide(4096, 2, false, Some(1024)), some);
+        let with_tls =
+            DescriptorLimits { clients: some.clients - 3 - 64, client_handshakes: 64, ..some };
+        assert_eq!(DescriptorLimits::divide(4096, 2, true, Some(1024)), with_tls);
         let clients = 64 - 28 - 8 - 4 - 4 - 4;
-        let few = Budget { clients, peer_handshakes: 4, recycled_segments: 4, ..plenty };
-        assert_eq!(Budget::divide(4096, 2, false, Some(64)), few);
-        assert_eq!(Budget::divide(4096, 8, false, Some(10)).clients, 0);
+        let few = DescriptorLimits { clients, peer_handshakes: 4, recycled_segments: 4, ..plenty };
+        assert_eq!(DescriptorLimits::divide(4096, 2, false, Some(64)), few);
+        assert_eq!(DescriptorLimits::divide(4096, 8, false, Some(10)).clients, 0);
         assert_eq!(set_aside_for_http(Some(1024)), (64, Some(1024 - 64 - 3)));
         assert_eq!(set_aside_for_http(None), (256, None));
     }

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | [`auth`] | users, passwords, AUTH and ACL |
 //! | [`memory`] | keeping the server within its memory plan |
-//! | [`overload`] | telling the peers of queued logins, or of a lack of memory |
+//! | [`conditions`] | telling the peers of queued logins, or of a lack of memory |
 //! | [`problems`] | the list of what is wrong with the server |
 //! | [`readiness`] | whether the server is live, and ready for clients |
 //! | [`stats`] | counters, timings and the slow log |
@@ -15,8 +15,8 @@
 //! [connection](super::client::connection).
 
 pub mod auth;
+pub mod conditions;
 pub mod memory;
-pub mod overload;
 pub mod problems;
 pub mod readiness;
 pub mod stats;

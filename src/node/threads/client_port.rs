@@ -21,7 +21,7 @@ use crate::node::client::ClientSocket;
 use crate::node::context::Node;
 use crate::node::error::ServeError;
 use crate::node::ext::tls::handshaker;
-use crate::node::lifecycle::descriptors::Budget;
+use crate::node::lifecycle::descriptors::DescriptorLimits;
 use crate::node::lifecycle::listen;
 use crate::node::lifecycle::progress::Progress;
 use crate::node::lifecycle::startup_gate::StartupGate;
@@ -44,7 +44,7 @@ impl ClientPort {
         listener: Listener,
         config: &ServerConfig,
         credentials: Option<&Arc<TlsCredentials>>,
-        budget: Budget,
+        descriptors: DescriptorLimits,
         progress: Progress,
     ) -> Result<Arc<ClientPort>, ServeError> {
         let sentinel = listen::bind_optional("sentinel", config.sentinel_listen.as_deref())?;
@@ -55,7 +55,7 @@ impl ClientPort {
             node: OnceLock::new(),
         });
         let (counter, entry) = (Arc::clone(&port), Arc::clone(&port));
-        let pending_max = Box::new(move || counter.handshakes_max(budget));
+        let pending_max = Box::new(move || counter.handshakes_max(descriptors));
         let admit = Box::new(move |socket, address| entry.enter(socket, address));
         let handshakes = handshaker::start(config, credentials, pending_max, admit)?; // ext::tls
         for (name, listener) in [("client-accept", Some(listener)), ("sentinel-accept", sentinel)] {
@@ -104,12 +104,12 @@ impl ClientPort {
     }
 
     /// Handshakes have descriptors of their own, and may use those of clients that are not there.
-    fn handshakes_max(&self, budget: Budget) -> usize {
+    fn handshakes_max(&self, descriptors: DescriptorLimits) -> usize {
         let in_use = match self.node.get() {
             Some(node) => node.clients.count(),
             None => self.gate.waiting_count(),
         };
-        let unused = (budget.client_handshakes + budget.clients).saturating_sub(in_use);
+        let unused = (descriptors.client_handshakes + descriptors.clients).saturating_sub(in_use);
         unused.clamp(1, CLIENT_HANDSHAKES_MAX)
     }
 }

@@ -37,7 +37,7 @@ use crate::server::gateway::message::{MessageBatch, PeerMessage};
 
 /// What a server knows about budgets, other than the applied records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::server) struct Budgets {
+pub(in crate::server) struct BudgetReports {
     own: Option<MemberBudget>,
     /// The applied record of this server is missing, or has another budget.
     pub(in crate::server) is_unrecorded: bool,

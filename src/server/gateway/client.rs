@@ -20,7 +20,7 @@ pub(super) struct ClientState {
     pub(super) has_turn: bool,
     /// Requests that are admitted but not started, in order.
     pub(super) queue: VecDeque<(Slot, RequestKind)>,
-    /// The first request in `queue` is a write that may be slow, and waits in `Throttle::turns`.
+    /// The first request in `queue` is a write that may be slow, and waits for the throttle.
     pub(super) is_throttled: bool,
     /// Limits the started writes that may be slow.
     pub(super) window: Window,

@@ -73,7 +73,7 @@ use self::client::ClientState;
 use self::ext::backpressure::Backpressure;
 use self::ext::space::ClusterSpace;
 pub use self::ext::space::{Level, Space};
-use self::ext::throttle::Throttle;
+use self::ext::throttle::WriteThrottle;
 use self::inbox::Inbox;
 use self::message::PeerMessage;
 pub use self::options::Options;
@@ -121,7 +121,7 @@ pub struct Gateway {
     /// The most that the admitted writes can add to the store.
     pending_growth: Growth,
     backpressure: Backpressure,
-    throttle: Throttle,
+    throttle: WriteThrottle,
     writes: Writes,
     /// While we lead: what each peer has forwarded in this term.
     inboxes: BTreeMap<ServerId, Inbox>,
@@ -158,7 +158,7 @@ impl Gateway {
             pending_large_bytes: 0,
             pending_growth: Growth::NONE,
             backpressure: Backpressure::default(),
-            throttle: Throttle::default(),
+            throttle: WriteThrottle::default(),
             writes: Writes::default(),
             inboxes: BTreeMap::new(),
             reads: Reads::default(),

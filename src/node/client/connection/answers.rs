@@ -17,13 +17,13 @@ use crate::server::gateway::answer::Answer;
 const UNDROPPED_ELEMENTS_MAX: usize = 1024;
 
 /// A query that is too slow for the applier, with its own view of the store.
-pub struct LongQuery {
+pub struct SlowRead {
     pub slot: Slot,
     query: Box<SlowQuery>,
     filter: Option<KeyFilter>,
 }
 
-impl LongQuery {
+impl SlowRead {
     pub fn run(&self, supervisor: Rc<dyn Supervisor>) -> Reply {
         match &self.filter {
             Some(filter) => filter.list(&self.query, Some(supervisor)),
@@ -61,7 +61,7 @@ impl Connection {
         }
         let reply = match answer {
             Answer::Deferred(query) => {
-                return self.long_queries.push_back(LongQuery { slot, query, filter });
+                return self.slow_reads.push_back(SlowRead { slot, query, filter });
             }
             Answer::Done(reply) if reply.children().len() > UNDROPPED_ELEMENTS_MAX => {
                 self.drop_if_far_over_budget(slot, reply)
@@ -111,17 +111,17 @@ impl Connection {
         self.reply_after_local_steps(slot, to_reply(answer));
     }
 
-    /// Whether the caller must have a thread call `next_long_query` until it returns `None`.
-    pub fn needs_query_thread(&mut self) -> bool {
-        let is_needed = !self.long_queries.is_empty() && !self.is_running_queries;
-        self.is_running_queries |= is_needed;
+    /// Whether the caller must have a thread call `next_slow_read` until it returns `None`.
+    pub fn needs_slow_read_thread(&mut self) -> bool {
+        let is_needed = !self.slow_reads.is_empty() && !self.is_running_slow_reads;
+        self.is_running_slow_reads |= is_needed;
         is_needed
     }
 
     /// The next query. Run it without the lock, and pass its reply to `accept_answer`.
-    pub fn next_long_query(&mut self) -> Option<LongQuery> {
-        let next = self.long_queries.pop_front();
-        self.is_running_queries = next.is_some();
+    pub fn next_slow_read(&mut self) -> Option<SlowRead> {
+        let next = self.slow_reads.pop_front();
+        self.is_running_slow_reads = next.is_some();
         next
     }
 }

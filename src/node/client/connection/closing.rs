@@ -130,7 +130,7 @@ impl Connection {
         self.access.registration = None;
         self.forget_wait(None);
         self.replies.discard();
-        self.long_queries = VecDeque::new();
+        self.slow_reads = VecDeque::new();
     }
 
     pub(super) fn drain(&mut self, now: Instant) -> DriverAction {

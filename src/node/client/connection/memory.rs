@@ -13,7 +13,7 @@ use crate::kv::request::Cost;
 use crate::node::client::connection::requests::NoRequest;
 use crate::node::client::connection::{Connection, Phase};
 use crate::node::services::memory::budget::account::CHARGE_UNIT_BYTES;
-use crate::node::services::memory::budget::{Account, MemoryBudget};
+use crate::node::services::memory::budget::{Account, ClientBudget};
 use crate::node::services::memory::policy::eviction::Stall;
 use crate::protocol::session::Incoming;
 use crate::server::gateway::{ClientId, Slot};
@@ -90,7 +90,7 @@ pub struct MemoryUse {
 }
 
 impl MemoryUse {
-    pub fn new(budget: &Arc<MemoryBudget>, id: ClientId, limits: &LimitsSection) -> MemoryUse {
+    pub fn new(budget: &Arc<ClientBudget>, id: ClientId, limits: &LimitsSection) -> MemoryUse {
         MemoryUse {
             account: Account::new(budget, id),
             read_ahead: ReadAhead::default(),

@@ -46,7 +46,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Acquire;
 use std::time::{Duration, Instant};
 
-use self::answers::LongQuery;
+use self::answers::SlowRead;
 use self::blocked::Blocked;
 pub use self::closing::Close;
 use self::features::Features;
@@ -140,9 +140,9 @@ pub struct Connection {
     is_learning_version: bool,
     reply_bytes_max: usize,
     /// Queries too slow for the applier, each with its own view of the store.
-    long_queries: VecDeque<LongQuery>,
-    /// A thread is working through `long_queries`.
-    is_running_queries: bool,
+    slow_reads: VecDeque<SlowRead>,
+    /// A thread is working through `slow_reads`.
+    is_running_slow_reads: bool,
     /// When the partly received request must be complete.
     request_deadline: Option<Instant>,
     request_timeout: Duration,
@@ -193,8 +193,8 @@ impl Connection {
             is_excluded: false,
             is_learning_version: false,
             reply_bytes_max: limits.reply_bytes,
-            long_queries: VecDeque::new(),
-            is_running_queries: false,
+            slow_reads: VecDeque::new(),
+            is_running_slow_reads: false,
             request_deadline: None,
             request_timeout: Duration::from_millis(limits.request_arrival_ms),
             is_waiting: false,
@@ -410,7 +410,7 @@ impl Connection {
     }
 
     fn has_work_in_progress(&self) -> bool {
-        self.is_running_queries
+        self.is_running_slow_reads
             || matches!(self.blocked, Some(Blocked::Command(_) | Blocked::LocalStep(_)))
     }
 }

@@ -13,7 +13,7 @@ use crate::kv::store::Change;
 use crate::node::ext::feed::change_buffer::{Gone, Page};
 use crate::node::ext::feed::connection::Pulled;
 use crate::node::ext::scripts::cache::Scripts;
-use crate::node::services::memory::budget::MemoryBudget;
+use crate::node::services::memory::budget::ClientBudget;
 use crate::protocol::{self, Introspection};
 use crate::server::gateway::answer::Answer;
 
@@ -30,7 +30,7 @@ impl Driver {
     fn new(limits: &LimitsSection) -> Driver {
         let scripts = Arc::new(Scripts::default());
         let session = Session::new(1, "test".to_owned(), protocol::Limits::default(), scripts);
-        let (budget, now) = (MemoryBudget::unlimited(), Instant::now());
+        let (budget, now) = (ClientBudget::unlimited(), Instant::now());
         let features = Features::default();
         let replies = ReplyQueue::new(limits, &budget, &Arc::default(), now);
         let connection =
@@ -165,9 +165,9 @@ fn a_connection_is_not_closed_while_its_command_runs() {
     assert_eq!(driver.receive(""), DriverAction::Close);
 }
 
-/// A long query holds an old version of the store, which a client must not be able to keep alive.
+/// A slow read holds an old version of the store, which a client must not be able to keep alive.
 #[test]
-fn a_long_query_does_not_wait_for_the_client_to_read() {
+fn a_slow_read_does_not_wait_for_the_client_to_read() {
     let mut driver =
         Driver::new(&LimitsSection { unread_reply_bytes: 0, ..LimitsSection::default() });
     driver.receive("INCR n\nINCR n\nKEYS *\n");
@@ -177,9 +177,9 @@ fn a_long_query_does_not_wait_for_the_client_to_read() {
     let read = Statement::in_first(request::Action::Query(query));
     let deferred = StateMachine::default().read_as_is(&read, 0, 1000).into();
     driver.connection.accept_answer(Slot(2), deferred);
-    assert!(driver.connection.needs_query_thread());
-    assert!(!driver.connection.needs_query_thread(), "one thread is enough");
-    assert_eq!(driver.connection.next_long_query().map(|query| query.slot), Some(Slot(2)));
+    assert!(driver.connection.needs_slow_read_thread());
+    assert!(!driver.connection.needs_slow_read_thread(), "one thread is enough");
+    assert_eq!(driver.connection.next_slow_read().map(|query| query.slot), Some(Slot(2)));
 }
 
 fn subscribed() -> Driver {

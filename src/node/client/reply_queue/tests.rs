@@ -3,7 +3,7 @@ use super::*;
 use crate::kv::bytes::Bytes;
 
 fn queue(limits: &LimitsSection) -> ReplyQueue {
-    ReplyQueue::new(limits, &MemoryBudget::unlimited(), &Arc::default(), Instant::now())
+    ReplyQueue::new(limits, &ClientBudget::unlimited(), &Arc::default(), Instant::now())
 }
 
 fn reserve(queue: &mut ReplyQueue, merged: Merged) -> Slot {
@@ -59,7 +59,7 @@ fn unread_replies_stop_the_parsing_until_they_are_sent() {
 
 #[test]
 fn a_reply_is_charged_while_it_waits_for_an_earlier_one() {
-    let budget = MemoryBudget::unlimited();
+    let budget = ClientBudget::unlimited();
     let mut queue =
         ReplyQueue::new(&LimitsSection::default(), &budget, &Arc::default(), Instant::now());
     let [first, second, _] = [No, No, Get].map(|it| reserve(&mut queue, it));
@@ -86,7 +86,7 @@ fn an_idle_connection_keeps_little_memory() {
 
 /// Fills the window, answers all with replies of `reply_bytes`, and returns how many it took.
 fn round_trip(window: &mut ReadWindow, reply_bytes: usize) -> usize {
-    let budget = MemoryBudget::unlimited();
+    let budget = ClientBudget::unlimited();
     while window.is_open(&budget) {
         window.begin_read();
     }

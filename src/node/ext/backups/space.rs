@@ -14,7 +14,7 @@ use crate::node::context::Node;
 
 /// On the file system of the data directory, the archive also leaves this much for the journal, but
 /// at most a quarter of the volume.
-const JOURNAL_RESERVE_BYTES: u64 = 1 << 30;
+const JOURNAL_GROWTH_BYTES: u64 = 1 << 30;
 
 /// The file system of the backup directory.
 #[derive(Clone, Copy, Debug)]
@@ -38,7 +38,7 @@ impl Volume {
 
     /// What the archive leaves free: two backups for each server that may share the volume.
     fn reserve_bytes(&self, snapshot_bytes: u64, servers: u64) -> u64 {
-        let for_data = 2 * snapshot_bytes + JOURNAL_RESERVE_BYTES.min(self.size_bytes / 4);
+        let for_data = 2 * snapshot_bytes + JOURNAL_GROWTH_BYTES.min(self.size_bytes / 4);
         2 * snapshot_bytes * servers + if self.has_data_directory { for_data } else { 0 }
     }
 }

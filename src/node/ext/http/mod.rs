@@ -36,7 +36,7 @@ pub use self::socket::Socket;
 use crate::config::{ServerConfig, TlsMode};
 use crate::node::context::Node;
 use crate::node::error::ServeError;
-use crate::node::lifecycle::descriptors::Budget;
+use crate::node::lifecycle::descriptors::DescriptorLimits;
 use crate::node::lifecycle::listen;
 use crate::node::lifecycle::progress::Progress;
 use crate::node::spawner::spawn;
@@ -48,7 +48,7 @@ pub fn start(
     config: &ServerConfig,
     client_address: SocketAddr,
     credentials: Option<&Arc<TlsCredentials>>,
-    budget: Budget,
+    descriptors: DescriptorLimits,
     progress: Progress,
 ) -> Result<HttpPort, ServeError> {
     let Some(listener) = listen::bind_optional("http", config.http_listen.as_deref())? else {
@@ -59,7 +59,7 @@ pub fn start(
     let routes = Arc::new(Routes::new(Policy::of(config), dashboard, progress));
     let port = HttpPort(Some((listen::address(&listener)?, Arc::clone(&routes))));
     spawn("http-accept", move || {
-        acceptor::run(listener, budget.http_connections, &routes, tls.as_ref());
+        acceptor::run(listener, descriptors.http_connections, &routes, tls.as_ref());
     })?;
     Ok(port)
 }

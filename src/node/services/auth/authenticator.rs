@@ -6,11 +6,12 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, bounded, select};
 
-use super::{Attempt, Fingerprint, Lookup, Requester, Throttle, passwords};
+use super::{Attempt, Fingerprint, LoginThrottle, Lookup, Requester, passwords};
 use crate::config::limits::{
     AUTHENTICATION_READ_MS_MAX, CONNECTIONS_FOR_OPERATORS, HASH_QUEUE_MAX, THROTTLE_DELAY_MS,
 };
@@ -34,7 +35,7 @@ type Hashed = (Fingerprint, bool);
 
 struct Authenticator {
     node: Arc<Node>,
-    throttle: Throttle,
+    throttle: LoginThrottle,
     /// The attempts that wait for each slow hash that is queued or running.
     hashing: HashMap<Fingerprint, Vec<Pending>>,
     /// Where the hashers report. It has a place for each of `hashing`.
@@ -68,7 +69,7 @@ enum Check {
 pub fn run(node: &Arc<Node>, attempts: &Receiver<Attempt>) {
     let authenticator = Authenticator {
         node: Arc::clone(node),
-        throttle: Throttle::default(),
+        throttle: LoginThrottle::default(),
         hashing: HashMap::new(),
         hashed: bounded(2 * HASH_QUEUE_MAX),
         lease_pause_ends_at: None,
@@ -121,7 +122,7 @@ impl Authenticator {
 
     fn pause_lease_time(&mut self, until: Option<Instant>) {
         self.lease_pause_ends_at = until;
-        self.node.overload.own.lock().has_queued_logins = until.is_some();
+        self.node.conditions.has_queued_logins.store(until.is_some(), Relaxed);
     }
 
     /// Returns whether the users in force are up to date. A server without a leader must still let

@@ -52,7 +52,7 @@ pub use self::directory::{Accounts, Directory};
 pub use self::passwords::cache::{Fingerprint, Lookup, PasswordCache};
 use self::passwords::file::PasswordFile;
 pub use self::passwords::hash_queue::{HashQueue, Requester};
-pub use self::passwords::throttle::Throttle;
+pub use self::passwords::throttle::LoginThrottle;
 use self::passwords::{Digest, default_password};
 pub use self::unauthenticated::{Registration, Unauthenticated};
 use crate::config::limits::ATTEMPT_QUEUE_MAX;

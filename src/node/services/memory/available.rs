@@ -10,7 +10,7 @@ use crate::config::naming::host;
 use crate::config::{LimitsSection, Origin, ServerConfig};
 
 /// A resource limit also counts the threads' stacks in full, although little of them is ever used.
-const STACK_RESERVE_BYTES: u64 = 64 << 20;
+const STACKS_BYTES: u64 = 64 << 20;
 
 /// Servers whose peer addresses have the same host share its memory equally.
 pub fn plan(config: &ServerConfig) -> MemoryPlan {
@@ -58,6 +58,6 @@ fn memory_bytes(servers: u64) -> u64 {
     let limits = machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/")));
     let share = limits.min().map_or(u64::MAX, |bytes| bytes / servers);
     let own_limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
-    let usable = |bytes: u64| bytes.saturating_sub(STACK_RESERVE_BYTES).max(bytes / 4);
+    let usable = |bytes: u64| bytes.saturating_sub(STACKS_BYTES).max(bytes / 4);
     own_limits.into_iter().flatten().map(usable).fold(share, u64::min)
 }

@@ -16,7 +16,6 @@ use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::store::DefragmentCursor;
 use crate::node::context::Node;
-use crate::node::services::problems::Problem;
 
 /// A fast writer must not fill a small server between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -41,7 +40,6 @@ pub struct Defragmenter {
     is_requested: AtomicBool,
     pub applier: OnceLock<Thread>,
     applier_must_collect: AtomicBool,
-    refuses_growth: AtomicBool,
 }
 
 impl Defragmenter {
@@ -58,13 +56,6 @@ impl Defragmenter {
             self.applier_must_collect.store(false, Relaxed);
             mimalloc::collect(true);
         }
-    }
-
-    pub fn problem(&self) -> Option<Problem> {
-        let what = "memory is fragmented and nearly used up, so writes that need more are refused";
-        let advice = "delete keys, add memory or restart this server";
-        let problem = || Problem::error("memory-fragmented", what, advice);
-        self.refuses_growth.load(Relaxed).then(problem)
     }
 
     /// MEMORY PURGE
@@ -87,9 +78,7 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
         };
         let (counts @ [uncounted_bytes, _], memory, now) =
             (count(), gauge.measure(), Instant::now());
-        let refuses = state.observe(&memory, counts, now);
-        shared.refuses_growth.store(refuses, Relaxed);
-        node.overload.own.lock().is_out_of_memory = refuses;
+        node.conditions.is_fragmented.store(state.observe(&memory, counts, now), Relaxed);
 
         let is_due = |bytes| state.is_pass_due(&memory, bytes, server.store_bytes, now);
         // Pages that have just been freed need no pass.

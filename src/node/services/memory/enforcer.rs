@@ -1,4 +1,4 @@
-//! The thread that enforces the [memory budget](super::budget::MemoryBudget) of the client
+//! The thread that enforces the [memory budget](super::budget::ClientBudget) of the client
 //! connections: it gives freed memory to those that wait, and evicts stalled ones.
 //!
 //! Eviction closes the socket without an error reply, because some of the connection's requests may
@@ -7,7 +7,7 @@
 use std::mem;
 use std::time::{Duration, Instant};
 
-use super::budget::{Account, MemoryBudget};
+use super::budget::{Account, ClientBudget};
 use super::policy::eviction::{STALL_TIMEOUT, Stall};
 use super::pressure::POLL_INTERVAL;
 use crate::config::memory::Pool;
@@ -68,7 +68,7 @@ impl Enforcer {
 fn grant_reservations(node: &Node) -> bool {
     let (budget, gauge) = (&node.memory.budget, &node.memory.gauge);
     // Only as many as wait now: a connection may be back in the queue at once.
-    let serve = |next: fn(&MemoryBudget) -> Option<ClientId>, grant: fn(&mut Account) -> bool| {
+    let serve = |next: fn(&ClientBudget) -> Option<ClientId>, grant: fn(&mut Account) -> bool| {
         let waiters = (0..budget.waiting()).map_while(|_| node.clients.get(next(budget)?));
         waiters
             .take_while(|it| it.with_connection(|it| grant(it.account())))
@@ -78,8 +78,8 @@ fn grant_reservations(node: &Node) -> bool {
     // The overdraft comes out of the memory that is kept free for an entry.
     let may_overdraw = budget.waiting() == 0 || gauge.admits_large(gauge.plan.bytes(Pool::Entry));
     let grant = if may_overdraw { Account::grant } else { Account::grant_if_free };
-    let granted = serve(MemoryBudget::next_waiter, grant);
-    serve(MemoryBudget::small_waiter, Account::grant_if_free);
+    let granted = serve(ClientBudget::next_waiter, grant);
+    serve(ClientBudget::small_waiter, Account::grant_if_free);
     may_overdraw || granted > 0
 }
 

@@ -51,7 +51,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use self::budget::MemoryBudget;
+use self::budget::ClientBudget;
 use self::gauge::Gauge;
 pub use self::problems::problems;
 use self::reclaimer::Reclaimer;
@@ -86,7 +86,7 @@ pub fn start(
     let (gauge, (notify_enforcer, wakeups)) = (Arc::new(new_gauge(setup.plan.clone())), notifier());
     let is_explicit = setup.config.limits.client_memory_bytes > 0;
     Ok(Memory {
-        budget: MemoryBudget::new(setup.limit(Pool::Clients), is_explicit, notify_enforcer, &gauge),
+        budget: ClientBudget::new(setup.limit(Pool::Clients), is_explicit, notify_enforcer, &gauge),
         defragmenter: defragmenter::Defragmenter::default(),
         pacing: pacing::Pacing::default(),
         reclaimer: Reclaimer::start(setup, &gauge)?,
@@ -120,7 +120,7 @@ pub fn lend_to_log(node: &Node) {
 
 pub struct Memory {
     pub gauge: Arc<Gauge>,
-    pub budget: Arc<MemoryBudget>,
+    pub budget: Arc<ClientBudget>,
     pub defragmenter: defragmenter::Defragmenter,
     pub pacing: pacing::Pacing,
     pub reclaimer: Reclaimer,

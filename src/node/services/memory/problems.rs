@@ -1,5 +1,6 @@
 //! The problems with memory, and with the other limit on clients: their connections.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::config::memory::{Pool, WhenFull};
@@ -15,7 +16,11 @@ const NEARLY_FULL_PERCENT: u64 = 80;
 const FULL_POOL_LISTED: Duration = Duration::from_secs(15);
 
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
-    out.extend(node.memory.defragmenter.problem());
+    if node.conditions.is_fragmented.load(Relaxed) {
+        let what = "memory is fragmented and nearly used up, so writes that need more are refused";
+        let advice = "delete keys, add memory or restart this server";
+        out.push(Problem::error("memory-fragmented", what, advice));
+    }
     out.extend(node.server.read(full_store));
     out.extend(node.server.read(small_read_replicas));
     out.extend(full_pools(node));

@@ -7,7 +7,7 @@ use std::{env, fs, io, process};
 use super::MIB;
 
 /// What a server subtracts from `ulimit -d` for the stacks of its threads.
-const STACK_RESERVE_BYTES: usize = 64 * MIB;
+const STACKS_BYTES: usize = 64 * MIB;
 
 /// The files that limit memory and swap, in each version of cgroups.
 const VERSION_1: [&str; 2] = ["memory.limit_in_bytes", "memory.memsw.limit_in_bytes"];
@@ -33,7 +33,7 @@ impl Cap {
     pub fn shell_command(&self) -> String {
         let limit = match self {
             Cap::Cgroup(Cgroup(path)) => format!("echo $$ >'{}/cgroup.procs'", path.display()),
-            Cap::Ulimit { bytes } => format!("ulimit -d {}", (bytes + STACK_RESERVE_BYTES) >> 10),
+            Cap::Ulimit { bytes } => format!("ulimit -d {}", (bytes + STACKS_BYTES) >> 10),
         };
         format!("ulimit -c 0; {limit} || exit")
     }

@@ -17,7 +17,7 @@ use super::Halt;
 use crate::kv::scripting::lua::host::Limit;
 
 /// The fractions of the entry's memory for the reserve, and for garbage between two collections.
-const RESERVE_DIVISOR: usize = 4;
+const MARGIN_DIVISOR: usize = 4;
 const GARBAGE_DIVISOR: usize = 8;
 
 /// A table that grows from `n` to `2n` bytes next allocates `4n` before it frees the `2n`.
@@ -114,11 +114,11 @@ impl Heap {
             .saturating_add(self.buffer_bytes_max.saturating_mul(2))
             .saturating_add(self.traceback_bytes)
             .saturating_add(more_bytes);
-        let reserve_bytes = self.entry_bytes / RESERVE_DIVISOR;
-        if reserve_bytes.max(more_bytes) > self.allowed_bytes {
+        let margin_bytes = self.entry_bytes / MARGIN_DIVISOR;
+        if margin_bytes.max(more_bytes) > self.allowed_bytes {
             Err(Halt::Limit(Limit::Memory))
-        } else if needed_bytes <= reserve_bytes {
-            Ok(reserve_bytes)
+        } else if needed_bytes <= margin_bytes {
+            Ok(margin_bytes)
         } else if !is_new {
             Err(Halt::Retry)
         } else if needed_bytes <= self.allowed_bytes {

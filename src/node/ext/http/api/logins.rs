@@ -17,7 +17,7 @@ use crate::node::context::Node;
 use crate::node::ext::http::Response;
 use crate::node::ext::http::access::{Credentials, no_credentials};
 use crate::node::services::auth::passwords::Digest;
-use crate::node::services::auth::{Accounts, Lookup, Throttle};
+use crate::node::services::auth::{Accounts, LoginThrottle, Lookup};
 use crate::protocol::acl::Rights;
 
 /// Checks the credentials of requests.
@@ -25,7 +25,7 @@ use crate::protocol::acl::Rights;
 pub struct Logins {
     /// Counts the passwords that were not in the cache. A host that sends many must wait even with
     /// the right password. Otherwise a fast reply would show a guesser that it was right.
-    throttle: Mutex<Throttle>,
+    throttle: Mutex<LoginThrottle>,
 }
 
 impl Logins {

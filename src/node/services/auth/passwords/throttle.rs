@@ -27,12 +27,12 @@ const FAILURES_MAX: u32 = FAILURES_BEFORE_THROTTLING + 4;
 
 /// Recent failures, as a leaky bucket per host.
 #[derive(Default)]
-pub struct Throttle {
+pub struct LoginThrottle {
     /// When all of a host's failures will have been forgotten.
     forgotten_at: HashMap<ClientHost, Instant>,
 }
 
-impl Throttle {
+impl LoginThrottle {
     /// How long after its arrival a right password is answered.
     pub fn success_delay(&self, host: ClientHost, now: Instant) -> Duration {
         self.failure_delay(host, now).min(DELAY_MIN)
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn delays_grow_with_the_failures_of_one_source_and_end_after_them() {
-        let (mut throttle, now) = (Throttle::default(), Instant::now());
+        let (mut throttle, now) = (LoginThrottle::default(), Instant::now());
         let (guesser, other) = (host("192.0.2.1"), host("192.0.2.2"));
         let delays = (0..100).map(|_| throttle.count_failure(guesser, now).as_millis());
         assert_eq!(delays.collect::<Vec<_>>()[..9], [0, 0, 0, 0, 0, 250, 500, 1000, 1000]);
@@ -100,7 +100,7 @@ mod tests {
 
     #[test]
     fn many_sources_take_bounded_memory_and_are_all_throttled() {
-        let (mut throttle, now) = (Throttle::default(), Instant::now());
+        let (mut throttle, now) = (LoginThrottle::default(), Instant::now());
         for number in 0..100_000 {
             throttle.count_failure(ClientHost::of(Ipv4Addr::from_bits(number).into()), now);
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::waiters::{Ticket, Waiters};
-use super::{MemoryBudget, SMALL_CONNECTION_BYTES};
+use super::{ClientBudget, SMALL_CONNECTION_BYTES};
 use crate::node::notifier::Notifier;
 use crate::server::gateway::ClientId;
 
@@ -15,7 +15,7 @@ pub const CHARGE_UNIT_BYTES: usize = 8 * 1024;
 
 /// What a connection holds or has reserved, whichever is more, is charged to the budget.
 pub struct Account {
-    budget: Arc<MemoryBudget>,
+    budget: Arc<ClientBudget>,
     client: ClientId,
     held_bytes: usize,
     reserved_bytes: usize,
@@ -42,7 +42,7 @@ struct Parts {
 }
 
 impl Account {
-    pub fn new(budget: &Arc<MemoryBudget>, client: ClientId) -> Account {
+    pub fn new(budget: &Arc<ClientBudget>, client: ClientId) -> Account {
         Account {
             budget: Arc::clone(budget),
             client,
@@ -56,7 +56,7 @@ impl Account {
         }
     }
 
-    pub fn budget(&self) -> &MemoryBudget {
+    pub fn budget(&self) -> &ClientBudget {
         &self.budget
     }
 

@@ -5,12 +5,12 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::MemoryBudget;
+use super::ClientBudget;
 use crate::node::services::memory::policy::Measured;
 use crate::node::services::memory::policy::eviction::ClientLoad;
 use crate::node::services::memory::socket_buffers::USUAL_SOCKET_BYTES;
 
-impl MemoryBudget {
+impl ClientBudget {
     /// Sets how much the connections may hold, borrowed memory included.
     pub fn follow(&self, memory: &Measured) {
         let used_bytes = self.used_bytes();

@@ -54,7 +54,7 @@ use crate::server::gateway::ClientId;
 const SMALL_CONNECTION_BYTES: usize = 1024 * 1024;
 
 #[derive(Default)]
-pub struct MemoryBudget {
+pub struct ClientBudget {
     pub limit_bytes: usize,
     /// The limit is a setting.
     is_explicit: bool,
@@ -83,27 +83,27 @@ pub struct MemoryBudget {
     gauge: Arc<Gauge>,
 }
 
-impl MemoryBudget {
+impl ClientBudget {
     /// An unused budget. `enforcer` is notified when a connection begins to wait.
     pub fn new(
         pool: PoolLimit,
         is_explicit: bool,
         enforcer: Notifier,
         gauge: &Arc<Gauge>,
-    ) -> Arc<MemoryBudget> {
-        let budget = MemoryBudget::with_limit(pool.share_bytes);
+    ) -> Arc<ClientBudget> {
+        let budget = ClientBudget::with_limit(pool.share_bytes);
         let (enforcer, gauge) = (Some(enforcer), Arc::clone(gauge));
-        Arc::new(MemoryBudget { pool, is_explicit, enforcer, gauge, ..budget })
+        Arc::new(ClientBudget { pool, is_explicit, enforcer, gauge, ..budget })
     }
 
-    fn with_limit(limit_bytes: usize) -> MemoryBudget {
-        MemoryBudget { limit_bytes, allowed_bytes: limit_bytes.into(), ..MemoryBudget::default() }
+    fn with_limit(limit_bytes: usize) -> ClientBudget {
+        ClientBudget { limit_bytes, allowed_bytes: limit_bytes.into(), ..ClientBudget::default() }
     }
 
     /// A budget for tests that do not concern memory.
     #[cfg(test)]
-    pub fn unlimited() -> Arc<MemoryBudget> {
-        Arc::new(MemoryBudget::with_limit(usize::MAX))
+    pub fn unlimited() -> Arc<ClientBudget> {
+        Arc::new(ClientBudget::with_limit(usize::MAX))
     }
 
     /// The part of the budget that large connections cannot reserve.
@@ -203,9 +203,9 @@ impl MemoryBudget {
     }
 }
 
-/// See [`MemoryBudget::charge_value`]. It must be dropped before its value.
+/// See [`ClientBudget::charge_value`]. It must be dropped before its value.
 pub struct ChargedValue {
-    budget: Arc<MemoryBudget>,
+    budget: Arc<ClientBudget>,
     key: (usize, usize),
 }
 

@@ -2,8 +2,8 @@ use super::*;
 
 const MIB: usize = 1024 * 1024;
 
-fn accounts<const N: usize>(limit_bytes: usize) -> (Arc<MemoryBudget>, [Account; N]) {
-    let budget = Arc::new(MemoryBudget::with_limit(limit_bytes));
+fn accounts<const N: usize>(limit_bytes: usize) -> (Arc<ClientBudget>, [Account; N]) {
+    let budget = Arc::new(ClientBudget::with_limit(limit_bytes));
     let accounts = std::array::from_fn(|id| Account::new(&budget, ClientId(id as u64)));
     (budget, accounts)
 }
@@ -107,7 +107,7 @@ fn the_small_share_outlasts_an_exceeded_budget_and_is_itself_limited() {
 #[test]
 fn new_requests_go_first_after_a_connection_has_read_ahead_on_the_overdraft() {
     const LIMIT_BYTES: usize = 8 << 20;
-    let budget = Arc::new(MemoryBudget::with_limit(LIMIT_BYTES));
+    let budget = Arc::new(ClientBudget::with_limit(LIMIT_BYTES));
     let waiting = |id, is_new| {
         let mut account = Account::new(&budget, ClientId(id));
         assert!(!account.reserve(LIMIT_BYTES, is_new));

@@ -21,7 +21,7 @@ use super::gauge::Gauge;
 use super::policy::Measured;
 use super::shares::PoolLimit;
 use crate::config::memory::Pool;
-use crate::node::client::connection::answers::LongQuery;
+use crate::node::client::connection::answers::SlowRead;
 use crate::node::client::{Client, Connection};
 use crate::node::clock;
 use crate::node::context::{Node, Setup};
@@ -63,7 +63,7 @@ struct Level {
 
 struct Read {
     client: Arc<Client>,
-    query: LongQuery,
+    query: SlowRead,
     queued_at: Instant,
     /// Unless 0, its client may be gone, so it starts only while no other read waits.
     times_given_way: u32,
@@ -88,7 +88,7 @@ impl SlowReads {
         self.limit.bytes_max(self.charged_bytes() as usize);
     }
 
-    /// Queues a connection that [`needs_query_thread`](Connection::needs_query_thread).
+    /// Queues a connection that [`needs_slow_read_thread`](Connection::needs_slow_read_thread).
     pub fn submit(&self, client: &Arc<Client>) {
         let pending = self.gauge.slow_reads.fetch_add(1, Relaxed) + 1;
         if pending == 1 {
@@ -103,7 +103,7 @@ impl SlowReads {
     }
 
     fn queue_next_read(&self, client: &Arc<Client>) {
-        match client.with_connection(Connection::next_long_query) {
+        match client.with_connection(Connection::next_slow_read) {
             Some(query) => {
                 let (client, queued_at) = (Arc::clone(client), clock::now());
                 self.queue(0, Read { client, query, queued_at, times_given_way: 0 });

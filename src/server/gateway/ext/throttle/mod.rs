@@ -58,7 +58,7 @@ const WINDOW_MEMORY_TICKS: u64 = 30_000 / TICK_MS;
 const KINDS_MAX: usize = 4096;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::server::gateway) struct Throttle {
+pub(in crate::server::gateway) struct WriteThrottle {
     /// The connections that wait for a lane, in the order of their turns.
     pub(in crate::server::gateway) turns: VecDeque<ClientId>,
     /// The writes in flight that have a lane.
@@ -124,7 +124,7 @@ impl Lane {
     }
 }
 
-impl Throttle {
+impl WriteThrottle {
     /// The lane that a write of this kind would take now, and its estimated time.
     fn lane_of(&self, kind: WorkKind) -> (LaneId, u64) {
         match self.kinds.get(&kind) {

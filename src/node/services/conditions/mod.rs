@@ -1,10 +1,12 @@
-//! Overloads of one server that the whole cluster must allow for.
+//! Two unrelated conditions of one server that the whole cluster must allow for.
 //!
-//! An overloaded server repeats a report to its peers, in an inquiry. A report expires, so a server
+//! A server in either condition repeats a report to its peers, in an inquiry. A report expires, so a server
 //! that fails holds up nothing. No result of an entry depends on it, and a peer of an earlier
 //! release just closes the connection, so it needs no cluster version.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -19,60 +21,71 @@ use crate::raft::types::ServerId;
 use crate::transport::dial;
 use crate::transport::handshake::inquiry::{Request, Topic};
 
-const THREAD: &str = "overload";
+const THREAD: &str = "conditions";
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_secs(1);
 const VALIDITY: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Overload {
+struct Report {
     /// The holders of leases cannot renew them, so lease time stands still.
-    pub has_queued_logins: bool,
+    has_queued_logins: bool,
     /// Every server applies every write, so all of them refuse growth.
-    pub is_out_of_memory: bool,
+    is_fragmented: bool,
 }
 
-pub struct Overloads {
-    pub own: Mutex<Overload>,
-    reports: Mutex<BTreeMap<ServerId, (Overload, Instant)>>,
+pub struct Conditions {
+    /// The authenticator sets this.
+    pub has_queued_logins: AtomicBool,
+    /// The defragmenter sets this.
+    pub is_fragmented: AtomicBool,
+    reports: Mutex<BTreeMap<ServerId, (Report, Instant)>>,
     reporter: LazyThread,
 }
 
-pub fn start(setup: &Setup) -> Overloads {
+pub fn start(setup: &Setup) -> Conditions {
     let reporter = setup.threads.lazy(THREAD, |node| run(node));
-    Overloads { own: Mutex::default(), reports: Mutex::default(), reporter }
+    let (has_queued_logins, is_fragmented, reports) = Default::default();
+    Conditions { has_queued_logins, is_fragmented, reports, reporter }
+}
+
+impl Conditions {
+    fn own(&self) -> Report {
+        let has_queued_logins = self.has_queued_logins.load(Relaxed);
+        Report { has_queued_logins, is_fragmented: self.is_fragmented.load(Relaxed) }
+    }
 }
 
 pub fn tick(node: &Node) {
-    let mut any = *node.overload.own.lock();
-    node.overload.reporter.start_if(|| any != Overload::default());
-    let mut reports = node.overload.reports.lock();
+    let mut any = node.conditions.own();
+    node.conditions.reporter.start_if(|| any != Report::default());
+    let mut reports = node.conditions.reports.lock();
     reports.retain(|_, (_, received_at)| clock::since(*received_at) < VALIDITY);
     node.server.take(|server| {
         for (peer, (report, _)) in reports.iter() {
             // The cluster does not depend on a read replica.
             let is_voter = server.raft().membership().contains(*peer);
-            any.is_out_of_memory |= report.is_out_of_memory && is_voter;
+            any.is_fragmented |= report.is_fragmented && is_voter;
             any.has_queued_logins |= report.has_queued_logins;
         }
         server.pause_lease_time(any.has_queued_logins);
-        server.cap_store(any.is_out_of_memory);
+        server.cap_store(any.is_fragmented);
     });
 }
 
 pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
     let Relayed { sender, request, .. } =
         Relayed::of_peer(&node.config, &node.peers.ids(), inquiry)?;
-    node.overload.reports.lock().insert(ServerId(sender), (request, clock::now()));
+    node.conditions.reports.lock().insert(ServerId(sender), (request, clock::now()));
     Ok(Vec::new())
 }
 
 fn run(node: &Node) {
-    let mut reported = Overload::default();
+    let mut reported = Report::default();
     loop {
         thread::sleep(REPORT_INTERVAL);
-        let own = *node.overload.own.lock();
-        if own == Overload::default() && own == reported {
+        let own = node.conditions.own();
+        if own == Report::default() && own == reported {
             continue;
         }
         let mut peers = node.peers.members();
@@ -92,9 +105,6 @@ mod tests {
 
     #[test]
     fn a_report_keeps_its_bytes() {
-        assert_eq!(
-            to_bytes(&Overload { has_queued_logins: true, is_out_of_memory: false }),
-            [1, 0]
-        );
+        assert_eq!(to_bytes(&Report { has_queued_logins: true, is_fragmented: false }), [1, 0]);
     }
 }
