@@ -46,6 +46,7 @@ pub struct Client {
     pub(super) was_probed: AtomicBool,
     /// By how much the kernel has enlarged the receive buffer.
     pub input_growth_bytes: AtomicUsize,
+    pub is_input_size_fixed: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -118,6 +119,7 @@ impl Client {
             probing: Mutex::new(()),
             was_probed: AtomicBool::new(false),
             input_growth_bytes: AtomicUsize::new(0),
+            is_input_size_fixed: AtomicBool::new(false),
             state,
         }
     }

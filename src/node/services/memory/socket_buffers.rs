@@ -4,7 +4,8 @@
 //! in the connection's output, where it is counted and where long values are shared.
 //!
 //! A limit on a receive buffer cannot be lifted again, and slows a distant client. So these buffers
-//! grow as the kernel likes, until together they have used up their amount.
+//! grow as the kernel likes, until together they have used up their amount. They are then kept at
+//! their size, because a buffer that shrinks drops the packets that are on their way.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
@@ -76,24 +77,38 @@ pub fn divide(node: &Node, new: &Client) {
         node.clients.all().iter().for_each(|client| limit(client, bytes));
     }
     limit(new, bytes);
+    if sockets.input_growth_bytes.load(Relaxed) > input_bytes_max(node) {
+        fix_input_size(node, new);
+    }
 }
 
-/// Charges the growth of the client's receive buffer, or undoes it. Call it after a long read.
+fn input_bytes_max(node: &Node) -> usize {
+    (node.memory.gauge.plan.memory_bytes / INPUT_DIVISOR) as usize
+}
+
+/// Charges the growth of the client's receive buffer. Call it after receiving much.
 pub fn limit_input(node: &Node, client: &Client) {
-    if client.socket.as_simulated().is_some() {
+    if client.socket.as_simulated().is_some() || client.is_input_size_fixed.load(Relaxed) {
         return;
     }
-    let (socket, total) =
-        (SockRef::from(client.socket.tcp()), &node.memory.budget.sockets.input_growth_bytes);
-    let old_bytes = INITIAL_INPUT_BYTES + client.input_growth_bytes.load(Relaxed);
-    let growth @ 1.. = socket.recv_buffer_size().unwrap_or(0).saturating_sub(old_bytes) else {
+    let bytes = SockRef::from(client.socket.tcp()).recv_buffer_size().unwrap_or(0);
+    let bytes = bytes.saturating_sub(INITIAL_INPUT_BYTES);
+    let growth @ 1.. = bytes.saturating_sub(client.input_growth_bytes.fetch_max(bytes, Relaxed))
+    else {
         return;
     };
-    if (total.load(Relaxed) + growth) as u64 > node.memory.gauge.plan.memory_bytes / INPUT_DIVISOR {
-        let _unless_closed = socket.set_recv_buffer_size(old_bytes / 2); // Linux doubles it
-    } else {
-        total.fetch_add(growth, Relaxed);
-        client.input_growth_bytes.fetch_add(growth, Relaxed);
+    let total_bytes = node.memory.budget.sockets.input_growth_bytes.fetch_add(growth, Relaxed);
+    if total_bytes + growth > input_bytes_max(node) {
+        node.clients.all().iter().for_each(|client| fix_input_size(node, client));
+    }
+}
+
+fn fix_input_size(node: &Node, client: &Client) {
+    if !client.is_input_size_fixed.swap(true, Relaxed) {
+        let socket = SockRef::from(client.socket.tcp());
+        let bytes =
+            socket.recv_buffer_size().unwrap_or(0).max(node.memory.budget.sockets.part_bytes());
+        let _unless_closed = socket.set_recv_buffer_size(bytes / 2); // Linux doubles it
     }
 }
 
