@@ -37,8 +37,7 @@ pub fn execute(node: &Node, batch: ApplyBatch, may_wait: bool, wake: &dyn Fn(&[A
     let mut execution = Execution::begin(node, batch, wake);
     loop {
         if may_wait {
-            let must_wait = execution.wait_condition();
-            execution.untimed(|| pressure::wait_while(node, || must_wait(node)));
+            execution.untimed(|it| pressure::wait_while(node, || it.must_wait(node)));
         }
         if execution.run_part(node, wake) {
             break;
@@ -48,11 +47,11 @@ pub fn execute(node: &Node, batch: ApplyBatch, may_wait: bool, wake: &dyn Fn(&[A
 
 /// What is left of a batch.
 pub struct Execution {
-    tasks: VecDeque<Task>,
+    pub tasks: VecDeque<Task>,
     clock: ReadClock,
     compacted_index: Index,
     /// The batch has only reads and short commands.
-    pub is_simple: bool,
+    is_simple: bool,
     /// The batch begins with this snapshot, which must be loaded in place of the old state.
     pub unloaded: Option<(SnapshotId, Loader)>,
     timer: Option<BatchTimer>,
@@ -74,28 +73,25 @@ impl Execution {
         Execution { tasks: tasks.into(), clock, compacted_index, is_simple, unloaded, timer }
     }
 
-    /// The next part must wait while the result returns `true`.
-    pub fn wait_condition(&self) -> impl Fn(&Node) -> bool + use<> {
-        let (is_simple, replaces_state) = (self.is_simple, self.unloaded.is_some());
-        move |node| {
-            events::must_wait(node, is_simple) || replaces_state && loading::must_await_views(node)
-        }
+    pub fn must_wait(&self, node: &Node) -> bool {
+        events::must_wait(node, self.is_simple, &self.tasks)
+            || self.unloaded.is_some() && loading::must_await_views(node)
     }
 
     /// A snapshot is always the first task of its batch, so it is restored under the same lock.
     fn lock_machine<'a>(&mut self, node: &'a Node) -> MutexGuard<'a, StateMachine> {
         match self.unloaded.take() {
-            Some((id, loader)) => self.untimed(|| loading::replace_state(node, id, loader)),
+            Some((id, loader)) => self.untimed(|_| loading::replace_state(node, id, loader)),
             None => node.state_machine.lock(),
         }
     }
 
     /// Does something that must not make the batch's commands look slow.
-    fn untimed<T>(&mut self, work: impl FnOnce() -> T) -> T {
-        match &mut self.timer {
-            Some(timer) => timer.exclude(work),
-            None => work(),
-        }
+    fn untimed<T>(&mut self, work: impl FnOnce(&Execution) -> T) -> T {
+        let Some(mut timer) = self.timer else { return work(self) };
+        let result = timer.exclude(|| work(self));
+        self.timer = Some(timer);
+        result
     }
 
     /// Executes the next tasks, and passes on their answers. Returns whether they were the last.

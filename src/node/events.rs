@@ -71,8 +71,8 @@ pub fn connection_closed(node: &Node, client: &Arc<Client>) -> bool {
 // ---- Batches. ----
 
 /// Whether the next tasks must wait until memory has been freed.
-pub fn must_wait(node: &Node, is_simple: bool) -> bool {
-    memory::pressure::must_wait(node, is_simple) || node.pubsub.is_backlogged()
+pub fn must_wait(node: &Node, is_simple: bool, tasks: &VecDeque<Task>) -> bool {
+    memory::pressure::must_wait(node, is_simple, tasks) || node.pubsub.is_backlogged()
 }
 
 /// [`apply::run_tasks`], with the features that follow each single task.

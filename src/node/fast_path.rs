@@ -56,7 +56,9 @@ pub fn submit(node: &Node, input: impl FnOnce(&mut Server)) {
 fn perform(node: &Node, mut outputs: Outputs) {
     let peers = std::mem::take(&mut outputs.send);
     let small_batch = outputs.apply.take_if(|batch| {
-        is_small(batch) && !node.memory.pacing.is_slowing() && !events::must_wait(node, true)
+        is_small(batch)
+            && !node.memory.pacing.is_slowing()
+            && !events::must_wait(node, true, &[].into())
     });
     node.server.dispatch(outputs); // first, so that the disk works while this thread sends
     for peer in peers {

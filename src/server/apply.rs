@@ -292,6 +292,16 @@ impl Task {
             Task::Query(read) => read.statement.is_short(),
         }
     }
+
+    /// Whether the task cannot need the memory of an entry's budget. This decodes a long command.
+    pub(crate) fn is_bounded(&self) -> bool {
+        let Task::Apply(committed) = self else { return !matches!(self, Task::Restore(_)) };
+        match committed.body_within(limits::USUAL_REQUEST_BYTES_MAX) {
+            Some(EntryBody::Proposal(_, proposal)) => proposal.is_bounded(),
+            Some(EntryBody::Annotated(_, annotated)) => annotated.proposal.is_bounded(),
+            _ => self.is_short(),
+        }
+    }
 }
 
 impl From<Entry> for CommittedEntry {

@@ -241,6 +241,11 @@ impl Proposal {
     pub(crate) fn is_short(&self) -> bool {
         matches!(self, Proposal::Single(statement) if statement.is_short())
     }
+
+    /// Whether it is a single command whose arguments bound its work.
+    pub(crate) fn is_bounded(&self) -> bool {
+        matches!(self, Proposal::Single(it) if it.action.complexity() <= Complexity::Element)
+    }
 }
 
 impl Statement {

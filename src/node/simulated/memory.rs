@@ -10,6 +10,7 @@ use crate::node::services::memory::enforcer::Enforcer;
 use crate::node::services::memory::policy::fragmentation::Fragmentation;
 use crate::node::services::memory::socket_buffers::LastOutput;
 use crate::node::services::memory::{pacing, pressure, slow_reads};
+use crate::server::apply::Task;
 
 pub const SMALL_MEMORY_BYTES: u64 = MEMORY_BYTES_MIN;
 
@@ -43,7 +44,7 @@ impl SimulatedNode {
 
     pub fn memory_use(&self) -> MemoryUse {
         let (memory, budget) = (self.node.memory.gauge.measure(), &self.node.memory.budget);
-        let complex = self.execution.as_ref().filter(|it| !it.is_simple);
+        let complex = self.execution.as_ref().filter(|it| !it.tasks.iter().all(Task::is_bounded));
         MemoryUse {
             resident_bytes: memory.used_bytes,
             client_bytes: memory.client_bytes,
@@ -72,9 +73,9 @@ impl SimulatedNode {
     // ---- The methods below need a loan. ----
 
     pub fn must_applier_wait(&mut self) -> bool {
-        let must_wait = self.execution.as_ref().expect("a batch has begun").wait_condition();
+        let execution = self.execution.as_ref().expect("a batch has begun");
         let since = &mut self.memory.applier_waits_since;
-        pressure::is_still_blocked(&self.node, since, || must_wait(&self.node))
+        pressure::is_still_blocked(&self.node, since, || execution.must_wait(&self.node))
     }
 
     pub fn is_defragmentation_due(&self, uncounted_bytes: u64, store_bytes: u64) -> bool {

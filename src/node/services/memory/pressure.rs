@@ -3,6 +3,7 @@
 //! Most memory is allocated by the applier, or because of what it has done. While that thread is
 //! stopped, requests wait in the log and in their connections.
 
+use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,6 +14,7 @@ use super::{Memory, enforcer, slow_reads};
 use crate::config::memory::Pool;
 use crate::node::clock;
 use crate::node::context::Node;
+use crate::server::apply::Task;
 
 /// Polling keeps wake-ups out of the code that frees memory.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -32,7 +34,7 @@ pub fn refuses_connection(node: &Node) -> bool {
 }
 
 /// Whether the applier must wait before it goes on. If so, the holder of the memory is notified.
-pub fn must_wait(node: &Node, is_simple: bool) -> bool {
+pub fn must_wait(node: &Node, is_simple: bool, tasks: &VecDeque<Task>) -> bool {
     let Memory { gauge, budget, slow_reads: reads, pacing, shares, .. } = &node.memory;
     // Usually there is nothing to wait for, and then nothing is measured.
     let has_work = gauge.has_slow_reads() || gauge.snapshots.is_running() || gauge.has_garbage();
@@ -42,13 +44,15 @@ pub fn must_wait(node: &Node, is_simple: bool) -> bool {
     let (memory, log_bytes) = (gauge.measure(), || node.server.read(|it| it.reloaded_log_bytes()));
     let batch = NextBatch {
         is_simple,
+        is_bounded: memory.must_clients_free(gauge.plan.bytes(Pool::Entry))
+            && tasks.iter().all(Task::is_bounded),
         have_reads_borrowed: reads.charged_bytes() > reads.floor_bytes,
         view_bytes: if memory.has_slow_reads { slow_reads::view_bytes(node, &memory) } else { 0 },
         is_log_too_long: memory.has_snapshot && pacing.is_log_too_long(log_bytes()),
     };
     let Some(wait) = memory.applier_waits_for(batch) else { return false };
     match wait {
-        Wait::Clients => budget.recall(gauge.plan.bytes(batch.needs())),
+        Wait::Clients => budget.recall(gauge.plan.bytes(batch.recalls())),
         Wait::Reads => _ = reads.recalls.fetch_add(1, Relaxed),
         Wait::Views => reads.must_drop_views.store(true, Relaxed),
         Wait::Snapshot | Wait::Garbage => {}

@@ -7,24 +7,19 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::ClientBudget;
 use crate::node::services::memory::policy::Measured;
+use crate::node::services::memory::policy::borrowing::borrowed_bytes;
 use crate::node::services::memory::policy::eviction::ClientLoad;
 use crate::node::services::memory::socket_buffers::USUAL_SOCKET_BYTES;
 
 impl ClientBudget {
     /// Sets how much the connections may hold, borrowed memory included.
     pub fn follow(&self, memory: &Measured) {
-        let used_bytes = self.used_bytes();
-        if used_bytes <= self.limit_bytes {
-            self.recalled_bytes.store(0, Relaxed);
-            self.most_full_sockets.store(0, Relaxed);
-        }
-        let sockets = self.full_sockets.load(Relaxed);
-        let sockets = self.most_full_sockets.fetch_max(sockets, Relaxed).max(sockets);
-        let unseen_bytes = sockets * self.sockets.full_bytes()
-            + self.sockets.input_growth_bytes.load(Relaxed)
-            + self.gauge.unallocated_bytes.load(Relaxed);
-        let spare_bytes = memory.spare_for_clients(self.recalled_bytes(), unseen_bytes as u64);
-        self.allowed_bytes.store(self.pool.bytes_max_with(used_bytes, spare_bytes), Relaxed);
+        let socket_bytes = self.full_sockets.load(Relaxed) * self.sockets.full_bytes()
+            + self.sockets.input_growth_bytes.load(Relaxed);
+        let unseen = [socket_bytes, self.gauge.unallocated_bytes.load(Relaxed)];
+        let rule = |used_bytes, spare_bytes| self.pool.bytes_max_with(used_bytes, spare_bytes);
+        let bytes = self.borrowing.lock().allowed_bytes(memory, unseen.map(|it| it as u64), rule);
+        self.allowed_bytes.store(bytes, Relaxed);
     }
 
     pub fn load(&self) -> ClientLoad {
@@ -32,7 +27,7 @@ impl ClientBudget {
             limit_bytes: self.limit_bytes,
             allowed_bytes: self.allowed_bytes.load(Relaxed),
             used_bytes: self.used_bytes(),
-            counted_bytes: self.counted_bytes(),
+            slow_bytes: self.slow_bytes.load(Relaxed).min(self.used_bytes()),
             waiting: self.waiting(),
             is_recalled: self.recalled_bytes() > 0,
         }
@@ -40,17 +35,19 @@ impl ClientBudget {
 
     /// Makes the connections leave this much free, for as long as they go on borrowing.
     pub fn recall(&self, bytes: u64) {
-        self.recalled_bytes.fetch_max(bytes, Relaxed);
+        let recalled_bytes = &mut self.borrowing.lock().recalled_bytes;
+        *recalled_bytes = bytes.max(*recalled_bytes);
     }
 
     pub fn recalled_bytes(&self) -> u64 {
-        self.recalled_bytes.load(Relaxed)
+        self.borrowing.lock().recalled_bytes
     }
 
     /// What counts against the limit: all that is not borrowed.
     pub fn counted_bytes(&self) -> usize {
-        let bytes_max = self.allowed_bytes.load(Relaxed) - self.limit_bytes;
-        self.used_bytes().saturating_sub(self.slow_bytes.load(Relaxed).min(bytes_max))
+        let (used_bytes, allowed_bytes) = (self.used_bytes(), self.allowed_bytes.load(Relaxed));
+        let slow_bytes = self.slow_bytes.load(Relaxed).min(used_bytes);
+        used_bytes - borrowed_bytes(slow_bytes, allowed_bytes, self.limit_bytes)
     }
 
     /// See [`ClientLoad::drops_listener`]. Listeners that share short messages are charged more than
@@ -58,7 +55,7 @@ impl ClientBudget {
     pub fn drops_listener(&self, bytes: usize, fair_bytes: usize) -> bool {
         let fair_bytes = fair_bytes.min(self.limit_bytes);
         let drops = || self.load().drops_listener(bytes, fair_bytes, self.slow_reply_bytes_max());
-        if !drops() {
+        if bytes <= fair_bytes || !drops() {
             return false;
         }
         self.follow(&self.gauge.measure());

@@ -42,6 +42,7 @@ use parking_lot::Mutex;
 pub use self::account::Account;
 use self::waiters::Waiters;
 use super::gauge::Gauge;
+use super::policy::borrowing::Borrowing;
 use super::policy::copies_bytes;
 use super::shares::PoolLimit;
 use super::socket_buffers::SocketBuffers;
@@ -61,14 +62,12 @@ pub struct ClientBudget {
     pool: PoolLimit,
     /// The limit, plus what may be borrowed.
     allowed_bytes: AtomicUsize,
-    recalled_bytes: AtomicU64,
+    borrowing: Mutex<Borrowing>,
     /// The part of `used_bytes` that is charged to small connections.
     small_bytes: AtomicUsize,
     /// What waits for slow clients. A shared value counts for each of them.
     slow_bytes: AtomicUsize,
     full_sockets: AtomicUsize,
-    /// The most since borrowing began, because the kernel keeps the output of an evicted client.
-    most_full_sockets: AtomicUsize,
     pub sockets: SocketBuffers,
     /// Locked after a connection and the change buffer, never before them.
     waiters: Mutex<Waiters>,

@@ -36,17 +36,27 @@ pub struct ClientLoad {
     /// The limit, plus what may be borrowed.
     pub allowed_bytes: usize,
     pub used_bytes: usize,
-    /// The part of `used_bytes` that is not borrowed.
-    pub counted_bytes: usize,
+    /// The part of `used_bytes` that only waits for slow clients.
+    pub slow_bytes: usize,
     /// The connections that wait for a reservation.
     pub waiting: usize,
     pub is_recalled: bool,
 }
 
 impl ClientLoad {
-    /// What the connection takes from the others. Borrowing must leave them half of the budget.
+    fn borrowable_bytes(&self) -> usize {
+        self.slow_bytes.min(self.allowed_bytes.saturating_sub(self.limit_bytes))
+    }
+
+    fn counted_bytes(&self) -> usize {
+        self.used_bytes.saturating_sub(self.borrowable_bytes())
+    }
+
+    /// What the connection takes from the others. Slow clients take nothing if they can borrow most of
+    /// their memory, and leave the others half of the budget.
     fn counted_of(&self, stall: Stall) -> usize {
-        let can_borrow = self.used_bytes + self.limit_bytes / 2 <= self.allowed_bytes;
+        let can_borrow = self.slow_bytes - self.borrowable_bytes()
+            <= self.borrowable_bytes().min(self.limit_bytes / 2);
         stall.bytes - if can_borrow { stall.slow_bytes } else { 0 }
     }
 
@@ -79,7 +89,7 @@ impl ClientLoad {
     /// budget without waiting, because a single GET needs no reservation.
     pub fn needs_memory_of(&self, stall: Stall) -> bool {
         let is_needed = self.waiting > usize::from(stall.is_waiting)
-            || self.counted_bytes.saturating_sub(self.counted_of(stall)) > self.limit_bytes
+            || self.counted_bytes().saturating_sub(self.counted_of(stall)) > self.limit_bytes
             || self.is_recalled && self.used_bytes > self.allowed_bytes;
         is_needed && !self.lends_to(stall)
     }
@@ -87,7 +97,7 @@ impl ClientLoad {
     /// The timeout after a round of evictions. It falls while they do not suffice, because thousands
     /// of stalled clients are admitted only a few at a time.
     pub fn shorter_timeout(&self, timeout: Duration) -> Option<Duration> {
-        let is_exhausted = self.waiting > 0 || self.counted_bytes > self.limit_bytes;
+        let is_exhausted = self.waiting > 0 || self.counted_bytes() > self.limit_bytes;
         is_exhausted.then(|| STALL_TIMEOUT_MIN.max(timeout / 2))
     }
 
@@ -95,7 +105,7 @@ impl ClientLoad {
     /// is no timeout. `fair_bytes` is its part of the budget, and it may borrow `slow_bytes_max`.
     pub fn drops_listener(&self, bytes: usize, fair_bytes: usize, slow_bytes_max: usize) -> bool {
         let borrowed_bytes = if self.used_bytes > self.allowed_bytes { 0 } else { slow_bytes_max };
-        let is_exceeded = self.counted_bytes > self.limit_bytes;
+        let is_exceeded = self.counted_bytes() > self.limit_bytes;
         bytes.saturating_sub(borrowed_bytes)
             > if is_exceeded { fair_bytes } else { self.limit_bytes }
     }

@@ -2,6 +2,7 @@
 //!
 //! Nothing here reads a clock or the process, so `tests.rs` has each past fault as a row of a table.
 
+pub mod borrowing;
 pub mod eviction;
 pub mod fragmentation;
 pub mod pacing;
@@ -49,6 +50,8 @@ pub struct Measured<'a> {
 pub struct NextBatch {
     /// It has only reads and short commands.
     pub is_simple: bool,
+    /// Its commands may be long, but take little more memory than their entries have already.
+    pub is_bounded: bool,
     pub have_reads_borrowed: bool,
     /// The growth of the process that only the views of slow reads explain.
     pub view_bytes: u64,
@@ -75,9 +78,9 @@ pub fn copies_bytes(budget_bytes: usize, request_bytes: usize) -> Option<u64> {
 }
 
 impl NextBatch {
-    /// The pool whose share must be free.
-    pub fn needs(&self) -> Pool {
-        if self.is_simple { Pool::Process } else { Pool::Entry }
+    /// The pool whose share slow clients must leave free.
+    pub fn recalls(&self) -> Pool {
+        if self.is_simple || self.is_bounded { Pool::Process } else { Pool::Entry }
     }
 }
 
@@ -106,16 +109,6 @@ impl Measured<'_> {
     pub fn spare_bytes(&self, kept_bytes: u64) -> isize {
         let signed = |bytes: u64| isize::try_from(bytes).unwrap_or(isize::MAX);
         signed(self.free_bytes()) - signed(kept_bytes + self.share(Pool::Process) / 4)
-    }
-
-    /// What clients may borrow in addition. An eviction loses replies, so they may also take the
-    /// memory of an entry, unless it has been recalled. Their sockets and reservations are
-    /// `unseen_bytes`, which are not resident.
-    pub fn spare_for_clients(&self, recalled_bytes: u64, unseen_bytes: u64) -> isize {
-        let unused_share = self.share(Pool::Clients).saturating_sub(self.client_bytes);
-        self.spare_bytes(
-            recalled_bytes.max(self.share(Pool::Process)) + unseen_bytes + unused_share,
-        )
     }
 
     /// What must be free before a large request takes `bytes`. A snapshot that is being written may
@@ -154,10 +147,10 @@ impl Measured<'_> {
     }
 
     pub fn applier_waits_for(&self, batch: NextBatch) -> Option<Wait> {
-        let (is_short, margin_bytes) =
-            (self.is_short_for(batch.needs()), self.share(Pool::Process));
+        let is_short = self.is_short_for(if batch.is_simple { Pool::Process } else { Pool::Entry });
+        let margin_bytes = self.share(Pool::Process);
         let view_bytes_max = margin_bytes.min(margin_bytes / 4 + self.free_bytes());
-        if self.must_clients_free(self.share(batch.needs())) {
+        if self.must_clients_free(self.share(batch.recalls())) {
             Some(Wait::Clients)
         } else if is_short && batch.have_reads_borrowed {
             Some(Wait::Reads)

@@ -4,6 +4,7 @@
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use super::borrowing::{Borrowing, borrowed_bytes};
 use super::eviction::{ClientLoad, Stall};
 use super::fragmentation::{Fragmentation, least_gain_bytes};
 use super::pacing::Headroom;
@@ -65,6 +66,7 @@ fn the_applier_waits_only_for_memory_that_it_needs_and_that_will_be_freed() {
     for (case, memory, batch, expected) in [
         ("paused readers on an empty server", unread(100, 90), script, None),
         ("a burst for paused subscribers", unread(200, 100), get, None),
+        ("a SET of 1 MB", unread(200, 100), NextBatch { is_bounded: true, ..script }, None),
         ("a script recalls what they have", unread(200, 100), script, Some(Clients)),
         ("unread replies fill the server", unread(230, 200), get, Some(Clients)),
         ("twice the share is too much", unread(180, 70), script, Some(Clients)),
@@ -115,20 +117,40 @@ fn a_connection_is_refused_only_for_a_lasting_shortage() {
 
 #[test]
 fn what_is_free_and_spare_leaves_the_margins() {
-    let spare = |memory: Measured, recalled, unseen| {
-        memory.spare_for_clients(recalled * MIB, unseen * MIB) >> 20
-    };
     for (case, mib, expected) in [
         ("the margin covers a few threads", threads(200, 4).free_bytes() as isize >> 20, 44),
         ("many threads take half of it", threads(200, 30).free_bytes() as isize >> 20, 48),
         ("a pool stops before memory is short", used(176).spare_bytes(64 * MIB) >> 20, -4),
-        ("a burst beside a store of 60 MB", spare(unread(186, 90), 0, 16), 18),
-        ("the same after a recall", spare(unread(186, 90), 64, 16), -30),
-        ("a thousand full sockets", spare(unread(130, 120), 0, 100), -10),
-        ("the share is not lent as well", spare(used(200), 0, 0), -12),
     ] {
         assert_eq!(mib, expected, "{case}");
     }
+}
+
+#[test]
+fn slow_clients_keep_what_is_spare_and_give_back_what_is_recalled() {
+    let rule = |used: usize, spare| used.max(32 << 20).saturating_add_signed(spare).max(32 << 20);
+    // At each measurement: what is used, what the clients hold, and what their sockets do.
+    for (case, steps, recalled, expected) in [
+        ("a burst beside a store of 60 MB", &[[186, 90, 16]][..], 0, 107),
+        ("the same after a recall", &[[186, 90, 16]], 64, 59),
+        ("a thousand full sockets", &[[130, 120, 100]], 0, 109),
+        ("the kernel keeps them after evictions", &[[130, 120, 100], [70, 60, 50]], 0, 109),
+        ("the clients have read everything", &[[130, 120, 100], [10, 0, 0]], 0, 209),
+        ("an eviction frees no page", &[[222, 150, 0], [222, 140, 0]], 0, 147),
+        ("a few survivors keep the pages", &[[200, 150, 0], [180, 30, 0]], 64, 19),
+        ("the pages have been freed", &[[200, 150, 0], [100, 30, 0]], 64, 149),
+        ("nobody is left to evict", &[[200, 150, 0], [200, 1, 0]], 64, 32),
+        ("a full store takes no share away", &[[230, 40, 0], [220, 30, 0]], 64, 32),
+    ] {
+        let mut borrowing = Borrowing::default();
+        borrowing.recalled_bytes = recalled * MIB;
+        let allowed = steps.iter().fold(0, |_, [used, held, sockets]| {
+            borrowing.allowed_bytes(&unread(*used, *held), [sockets * MIB, MIB], rule)
+        });
+        assert_eq!(allowed >> 20, expected, "{case}");
+    }
+    let left_for_requests = |slow| 32 - (slow - borrowed_bytes(slow, 200, 32));
+    assert_eq!([100, 160, 200].map(left_for_requests), [32, 20, 0]);
 }
 
 #[test]
@@ -164,7 +186,7 @@ fn load(used_mib: usize, allowed_mib: usize, waiting: usize) -> ClientLoad {
         limit_bytes: 32 << 20,
         allowed_bytes: allowed_mib << 20,
         used_bytes: used_mib << 20,
-        counted_bytes: used_mib.saturating_sub(allowed_mib - 32) << 20,
+        slow_bytes: used_mib << 20,
         waiting,
         is_recalled: false,
     }
@@ -186,6 +208,13 @@ fn a_stalled_client_is_evicted_only_if_that_helps_others_that_lack_memory() {
         ("what a socket would have held", spare, vec![by_setting(3900)], vec![]),
         ("twice what a socket holds", spare, vec![by_setting(2000)], vec![0]),
         ("the others can take turns", load(180, 200, 1), vec![worker], vec![]),
+        (
+            "uploads fill the rest",
+            ClientLoad { used_bytes: 198 << 20, ..load(170, 200, 9) },
+            vec![worker],
+            vec![],
+        ),
+        ("a full store leaves nothing spare", load(10, 32, 1), vec![worker], vec![0]),
         ("little is left for the others", load(195, 200, 1), vec![worker], vec![0]),
         ("nobody needs the rest", load(195, 200, 0), vec![worker], vec![]),
         ("a lone pipeline", full, vec![Stall { is_waiting: true, ..worker }], vec![]),
@@ -220,7 +249,7 @@ fn the_timeout_falls_while_evictions_do_not_suffice() {
 
 #[test]
 fn a_listener_is_dropped_only_for_a_backlog_that_cannot_be_borrowed() {
-    let exceeded = ClientLoad { counted_bytes: 40 << 20, ..load(100, 200, 0) };
+    let exceeded = ClientLoad { slow_bytes: 60 << 20, ..load(100, 200, 0) };
     for (case, load, mib, slow_mib_max, expected) in [
         ("a burst for paused subscribers", load(100, 130, 0), 2, 1000, false),
         ("one subscriber beyond the share", load(100, 200, 0), 100, 1000, false),
