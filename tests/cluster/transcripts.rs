@@ -139,3 +139,20 @@ fn help_takes_the_categories_of_redis_as_topics() {
         assert!(lines.contains(command) && !lines.contains(" HSET "), "{lines}");
     }
 }
+
+#[test]
+fn the_readmes_session_can_be_pasted_with_its_prompt_and_its_replies() {
+    let cluster = Cluster::start(1);
+    let mut connection = Connection::open(&cluster.address(1));
+    for line in blocks(include_str!("../../README.md"), "console")[0].lines() {
+        connection.send(&format!("{line}\n"));
+        let reply = connection.reply().concat();
+        assert_eq!(reply.contains("your shell"), line.starts_with('$'), "{line}: {reply}");
+        assert_eq!(
+            reply.contains("like a reply"),
+            line.starts_with(['+', '-', ':', '*']),
+            "{reply}"
+        );
+    }
+    assert_eq!(connection.call("GET color"), "+dark blue");
+}

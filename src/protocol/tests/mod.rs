@@ -212,9 +212,11 @@ fn foreign_protocols_are_disconnected_immediately() {
         ("POST x\r\n", CloseReason::CrossProtocol, ""),
         ("\x16\x03\x01", CloseReason::Tls, ""),
         ("$4\r\n", CloseReason::RespSigil, "-ERR protocol: expected '*' or a command word\r\n"),
-        (":1", CloseReason::RespSigil, "-ERR protocol: "),
-        ("+OK", CloseReason::RespSigil, "-ERR protocol: "),
-        ("-ERR", CloseReason::RespSigil, "-ERR protocol: "),
+        ("*0\r\n:1", CloseReason::RespSigil, "-ERR protocol: "),
+        ("*0\r\n+OK", CloseReason::RespSigil, "-ERR protocol: "),
+        ("*0\r\n-ERR", CloseReason::RespSigil, "-ERR protocol: "),
+        ("*0\r\n$ nc", CloseReason::RespSigil, "-ERR protocol: "),
+        ("*1\n$12\n", CloseReason::RespSigil, "-ERR this line looks like a reply"),
     ] {
         let mut server = Server::default();
         server.receive(input.as_bytes());

@@ -5,8 +5,9 @@
 //! are accepted. The parser buffers at most one request plus the bytes that arrived with it. It
 //! allocates nothing for lengths that a client merely declares (S88).
 //!
-//! The first byte determines the framing: `*` starts a RESP array (see `array`), and any byte that
-//! does not start another RESP type starts a line (see `quoting` and `text`).
+//! The first byte determines the framing: `*` starts a RESP array (see `array`), and any other
+//! byte starts a line (see `quoting` and `text`). Another RESP type ends the input, because the next
+//! line could be a value, unless a person has evidently pasted a reply or a prompt.
 
 use std::fmt;
 
@@ -51,6 +52,7 @@ pub struct Parser {
     is_lent: bool,
     /// The cause of a line that is too long has been reported, and the close comes next.
     has_explained: bool,
+    has_seen_array: bool,
 }
 
 /// One result of the parser.
@@ -113,6 +115,7 @@ impl Parser {
             closed: false,
             is_lent: false,
             has_explained: false,
+            has_seen_array: false,
         }
     }
 
@@ -190,10 +193,12 @@ impl Parser {
                     self.start += BYTE_ORDER_MARK.len();
                     continue;
                 }
-                if let Some((reason, form)) = reject_first_byte(*first) {
+                let is_pasted = !self.has_seen_array && is_pasted(&self.buffer[self.start..])?;
+                if !is_pasted && let Some((reason, form)) = reject_first_byte(*first) {
                     return Some(self.close(reason, form));
                 }
-                if *first == b'*' {
+                if !is_pasted && *first == b'*' {
+                    self.has_seen_array = true;
                     self.array = Some(Array::new(self.classify, std::mem::take(&mut self.spare)));
                 }
             }
@@ -220,7 +225,8 @@ impl Parser {
 
     /// Signals the end of the input. Call it after `decode_next` has returned `None`.
     pub(crate) fn end_input(&mut self) -> Option<Decoded> {
-        let form = if self.array.is_some() { Framing::Array } else { Framing::Line(LineEnd::Lf) };
+        let is_array = self.array.is_some() || self.buffer.get(self.start) == Some(&b'*');
+        let form = if is_array { Framing::Array } else { Framing::Line(LineEnd::Lf) };
         if self.partial_line().is_some_and(|line| matches!(text::classify(line), Line::Comment)) {
             self.stop();
         }
@@ -426,6 +432,21 @@ enum Attempt {
     /// A blank line, a comment or an empty array was skipped.
     Skipped,
     Incomplete,
+}
+
+/// Whether the input begins with a shell's prompt or a reply of the line protocol. `None` until
+/// enough has arrived. In RESP, `$` is followed by a number, and a count by CR LF.
+fn is_pasted(input: &[u8]) -> Option<bool> {
+    const COUNT_DIGITS_MAX: usize = 6;
+    Some(match input {
+        [b'+' | b'-' | b':', ..] => true,
+        [b'$', rest @ ..] => !rest.first()?.is_ascii_digit(),
+        [b'*', rest @ ..] => {
+            let digits = rest.iter().take(COUNT_DIGITS_MAX).take_while(|it| it.is_ascii_digit());
+            *rest.get(digits.count())? == b'\n'
+        }
+        _ => false,
+    })
 }
 
 /// Rejects a first byte that cannot start a request: other RESP types, or a TLS handshake.

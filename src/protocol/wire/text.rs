@@ -18,6 +18,9 @@ const LEGACY_QUOTES: [(u8, u8); 3] = [(0x93, 0x94), (0x84, 0x93), (0x91, 0x92)];
 const NO_BREAK_SPACES: [char; 3] = ['\u{a0}', '\u{2007}', '\u{202f}'];
 const ZERO_WIDTH_SPACES: [char; 2] = ['\u{200b}', '\u{2060}'];
 
+const PROMPT: &str =
+    "a line that starts with $ is for your shell; here, type a command such as HELP";
+const REPLY: &str = "this line looks like a reply; type only the commands, such as GET color";
 const UTF_16: &str = "the input is UTF-16 or UTF-32: save it as UTF-8";
 const LONE_CR: &str = "lines end with CR alone: save the file with LF or CR LF";
 const JOINED: &str =
@@ -38,6 +41,11 @@ pub(super) enum Line {
 pub(super) fn classify(line: &[u8]) -> Line {
     if is_utf_16(line) {
         return Line::Refused(UTF_16.to_owned());
+    }
+    match line.first() {
+        Some(b'$') => return Line::Refused(PROMPT.to_owned()),
+        Some(b'+' | b'-' | b':' | b'*') => return Line::Refused(REPLY.to_owned()),
+        _ => {}
     }
     let is_ascii = line.is_ascii();
     let indent_bytes = if is_ascii { 0 } else { indent_bytes(line) };
