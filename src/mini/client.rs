@@ -61,9 +61,19 @@ fn execute<M: StateMachine>(node: &Node<M>, name: &[u8], arguments: &[Word]) -> 
         _ => match M::parse(&name, arguments) {
             Ok(Request::Write(command)) => write(node, &command),
             Ok(Request::Read(query)) => read(node, query),
-            Err(error) => error,
+            Err(error) => with_usage::<M>(&name, error),
         },
     }
+}
+
+fn with_usage<M: StateMachine>(name: &str, mut error: Reply) -> Reply {
+    let help = M::HELP.iter().find(|line| line.split(' ').next() == Some(name));
+    if let (Reply::Error { text, .. }, Some((usage, _))) =
+        (&mut error, help.and_then(|it| it.split_once("  ")))
+    {
+        *text += &format!("; usage: {usage}");
+    }
+    error
 }
 
 /// Proposes a write, and waits until the applier has executed it.

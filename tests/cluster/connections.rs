@@ -10,7 +10,7 @@ use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_
 fn the_readme_transcript_matches() {
     const TRANSCRIPT: &str = "SET color blue\n+OK\nGET color\n+blue\nGET nothing\n_\n\
         CAS color blue \"dark blue\"\n:1\nINCR visits\n:1\nPREFIX c LIMIT 2\n*2\n+color\n\
-        +dark blue\nGET color extra\n-ERR GET takes 1 argument, got 2\n";
+        +dark blue\nGET color extra\n-ERR GET takes 1 argument, got 2; usage: GET key [STALE]\n";
     let cluster = Cluster::start(3);
     let mut connection = Connection::open(&cluster.address(cluster.follower()));
     for line in TRANSCRIPT.split_inclusive('\n') {

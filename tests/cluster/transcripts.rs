@@ -156,3 +156,24 @@ fn the_readmes_session_can_be_pasted_with_its_prompt_and_its_replies() {
     }
     assert_eq!(connection.call("GET color"), "+dark blue");
 }
+
+#[test]
+fn a_mistake_in_the_arguments_shows_the_usage_only_in_the_line_protocol() {
+    let cluster = Cluster::start(1);
+    let mut connection = Connection::open(&cluster.address(1));
+    assert_eq!(connection.call("SET color blue"), "+OK");
+    for (request, code, usage) in [
+        ("LOCK jobs/nightly", "-ERR", Some("LOCK key value LEASE id [WAIT milliseconds]")),
+        ("LEASE GRANT 60s", "-NOTINT", Some("LEASE GRANT milliseconds")),
+        ("UNLOCK jobs/nightly :11", "-NOTINT", Some("UNLOCK key token")),
+        ("ONCE me 1 INCR", "-ERR", Some("INCR key")),
+        ("INCR color", "-NOTINT", None),
+        ("LPOP color", "-WRONGTYPE", None),
+    ] {
+        let reply = connection.call(request);
+        assert_eq!(reply.split(' ').next(), Some(code), "{reply}");
+        assert_eq!(reply.split_once("; usage: ").map(|it| it.1), usage, "{reply}");
+    }
+    connection.send("*1\r\n$4\r\nLOCK\r\n");
+    assert_eq!(connection.line().trim_end(), "-ERR wrong number of arguments for 'lock' command");
+}

@@ -463,6 +463,13 @@ impl ReplyQueue {
             self.places_bytes -= bytes;
             let earlier_bytes = self.output.unsent_bytes();
             match response {
+                Response::Reply(Reply::Error(error))
+                    if let (Protocol::Line(_), Some(command)) =
+                        (protocol, arrival.and_then(|it| it.command))
+                        && let Some(reply) = command.add_usage(&error) =>
+                {
+                    protocol.encode_into(&reply, &mut self.output)
+                }
                 Response::Reply(reply) => protocol.encode_into(&reply, &mut self.output),
                 Response::Pushes(pushes) => {
                     pushes.iter().for_each(|it| protocol.encode_push_into(it, &mut self.output));

@@ -5,9 +5,10 @@ pub use crate::compat::protocol::commands::help::*;
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Section, Spec, is};
+use crate::kv::reply::{Error, InvalidRequest};
 use crate::protocol::types::Reply;
 
-use super::table::{find, listed};
+use super::table::{CommandId, find, listed};
 use super::unknown;
 
 /// With its first line `*N` and the request, this fits a terminal of 80 by 24 characters.
@@ -124,6 +125,35 @@ fn short_usage(spec: &Spec) -> String {
 
 fn usage(spec: &Spec) -> String {
     format!("{} {}", spec.name, spec.usage).trim_end().to_owned()
+}
+
+impl CommandId {
+    /// The error in the line protocol with how to type the command, if its arguments are the cause.
+    #[cold]
+    pub(crate) fn add_usage(self, error: &Error) -> Option<Reply> {
+        use InvalidRequest::{Arity, Pairs, Syntax};
+        let (spec, message) = (self.spec(), error.line_message());
+        // A script's error is its own, and INCR has no number that could be mistyped.
+        let may_be_mistyped = !spec.is_in(AclCategory::Scripting) && spec.usage != "key";
+        let is_about_arguments = matches!(error, Error::Invalid(Syntax(_)))
+            || ["NOTINT value", "ERR wrong number of arg"].iter().any(|it| message.starts_with(it))
+            || message == "ERR syntax error";
+        let name = match error {
+            // ONCE and EXPLAIN pass on the error of their inner command.
+            Error::Invalid(Arity { command, .. } | Pairs { command, .. }) => (*command).to_owned(),
+            _ if may_be_mistyped && is_about_arguments => {
+                self.name().to_uppercase().replace('|', " ")
+            }
+            _ => return None,
+        };
+        let (command, subcommand) = name.split_once(' ').unwrap_or((&name, ""));
+        let spec = find(command.as_bytes())?;
+        let mut forms = spec.help.iter().filter_map(|it| it.strip_prefix("  ")?.split_once("  "));
+        let form =
+            forms.find(|(form, _)| !form.is_empty() && form.split(' ').next() == Some(subcommand));
+        let usage = form.map_or_else(|| usage(spec), |(form, _)| format!("{command} {form}"));
+        Some(Reply::error(&format!("{message}; usage: {usage}")))
+    }
 }
 
 fn explanation(spec: &Spec) -> Vec<String> {

@@ -52,7 +52,10 @@ fn a_line_that_is_too_long_or_unfinished_is_not_executed() {
     let mut client = cluster.client(leader);
     assert!(client.ask(&format!("SET k {}", "w".repeat(1 << 20))).starts_with("-TOOBIG"));
     assert!(client.ask(&format!("DEL{}", " k".repeat(1024))).contains("limited to 1024 words"));
-    assert_eq!(client.ask("\n# a comment\nGET\r"), "-ERR GET takes 1 argument, got 0\r");
+    assert_eq!(
+        client.ask("\n# a comment\nGET\r"),
+        "-ERR GET takes 1 argument, got 0; usage: GET key\r"
+    );
     client.0.get_ref().write_all(b"DEL k").expect("send");
     client.0.get_ref().shutdown(Shutdown::Write).expect("close");
     assert_eq!(client.reply(), None);
