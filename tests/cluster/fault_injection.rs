@@ -53,6 +53,7 @@ fn a_partitioned_leader_serves_no_stale_read() {
     let cluster = cluster_with_faults(3);
     let (old, follower) = (cluster.leader(), cluster.follower());
     assert_eq!(reply(&cluster, old, "SET color blue"), "+OK");
+    assert!(reply(&cluster, follower, "FAULT PARTITION 1 2,3").contains("nothing is cut"));
     let partitioned = reply(&cluster, follower, &format!("FAULT PARTITION {old}"));
     let first = format!("*3\n+server {follower} does not hear {old}\n+server ");
     assert!(partitioned.starts_with(&first), "{partitioned}");
