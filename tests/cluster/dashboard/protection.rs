@@ -149,7 +149,7 @@ fn a_secure_server_demands_what_its_client_port_does() {
             assert_refused(&response, status, words);
             assert!(!response.head.contains("WWW-Authenticate"), "{response:?}");
         }
-        assert_eq!(api.get("/api/session")["needs_login"], true);
+        assert!(needs_login(&api));
     }
     let downgraded = admin.with("Origin", &format!("http://{own}"));
     assert_refused(&downgraded.post("/api/command", "DEL secret"), 403, "origin");
@@ -168,14 +168,26 @@ fn a_secure_server_demands_what_its_client_port_does() {
         set_user(rules);
         assert_eq!(shows(&shop, "secret"), is_shown, "after {rules}");
     }
-    assert_eq!(shop.get("/api/session")["needs_login"], false);
+    assert!(!needs_login(&shop));
     set_user("off");
-    assert_eq!(shop.get("/api/session")["needs_login"], true);
+    assert!(needs_login(&shop));
     set_user("on resetpass >new");
     assert_refused(&shop.post("/api/command", "GET shop:1"), 401, "password is wrong");
 
     guesses_delay_a_right_password(&admin.with_access(access.as_user("nobody", "guess")), &admin);
     assert_eq!(client.call("GET secret"), "+1");
+}
+
+/// Even a user who is off costs a password hash. One that misses its deadline gives no verdict.
+fn needs_login(api: &Api) -> bool {
+    wait_for("a verdict", 4 * LEADER_TIMEOUT, || {
+        let session = api.get("/api/session");
+        if session["error"].as_str().is_some_and(|it| it.ends_with("try again")) {
+            assert_eq!(session["user"], Value::Null, "{session}");
+            return None;
+        }
+        session["needs_login"].as_bool()
+    })
 }
 
 /// After some failures, speed must not tell a right password from a wrong one.
