@@ -56,7 +56,7 @@ run_lint_clippy() {
     clippy --profile test --lib --bins --test lab --test tidy --features lab
     clippy --profile mini --package raft-mini --package core-tests --all-targets
     clippy --locked --manifest-path tests/external/failures/programs/rust/Cargo.toml \
-        --target-dir "$target/failures/rust"
+        --examples --target-dir "$target/failures/rust"
     # The grader compiles without the server, as in an exercise.
     check rustc --edition 2024 --allow unused --emit metadata --out-dir "$target" \
         tests/course/grade.rs
@@ -285,11 +285,14 @@ run_package() {
     local directory=$target/package version
     version=$(cargo pkgid | sed 's/.*[@#]//')
     rm -rf -- "$directory"
+    CARGO_TARGET_DIR=$directory/build cargo install --locked --debug --git "file://$PWD" \
+        --root "$directory/from-git"
+    "$directory/from-git/bin/raft-server" -V
     cargo package --locked --allow-dirty --no-verify
     (
         cd -- "$directory"
         tar -xzf "raft-server-$version.crate"
-        cargo install --locked --debug --root installed \
+        cargo install --locked --debug --target-dir build --root installed \
             --path "raft-server-$version"
         rm -rf -- "raft-server-$version"
         mkdir empty && cd empty

@@ -46,7 +46,8 @@ def install(is_whole):
     for command in [
         [ROOT / "tests/clients/run", "--install"],
         [sys.executable, "-B", ROOT / "tests/external/applications/run.py", "--install"],
-        ["cargo", "build", "-q", "--locked", "--manifest-path", manifest, "--target-dir", RUST],
+        [*"cargo build -q --locked --examples --manifest-path".split(), manifest]
+        + ["--target-dir", RUST],
         *([[HERE / "install_languages"]] if is_whole else []),
     ]:
         subprocess.run(command, check=True)

@@ -61,7 +61,7 @@ def coordination(cluster, mode):
         yield Holder(name, "Lease", [PYTHON, PROGRAMS / "holder.py", name], interval_s)
     if mode != "tls":  # the crate is built without TLS
         urls = [f"redis://{it}" for it in addresses]
-        yield Holder("rust", "Lease", [paths.RUST / "debug/register", *urls])
+        yield Holder("rust", "Lease", [paths.RUST / "debug/examples/register", *urls])
     task = json.dumps([ports, cluster.options])
     yield Program("watch", "Clients", [PYTHON, PROGRAMS / "watcher.py", task])
     lock = [cluster.binary, "lock", "nightly", "--server", ",".join(addresses)]
