@@ -213,10 +213,13 @@ impl World {
     /// Call when the faults have stopped. The recovery that follows checks that writes succeed.
     pub(super) fn run_until_bulk_clients_finish(&mut self) -> CheckResult {
         let deadline = self.last_fault_effect() + 20 * SECOND;
+        // A fast cluster would serve many thousands of requests while the bulk clients pause.
+        let quiet_from_step = self.stats.steps + 3_000;
         while self.hosts.iter().flat_map(|it| &it.process).any(|it| !it.memory.clients.is_empty()) {
             ensure(self.now < deadline, "Every wait for memory ends", || {
                 "a client reads its replies, and is neither served nor closed".to_owned()
             })?;
+            self.clients.quiet = self.stats.steps > quiet_from_step;
             self.step()?;
         }
         Ok(())
