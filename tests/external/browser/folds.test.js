@@ -1,6 +1,7 @@
 // How the picture folds runs of time entries. These tests need no browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { withSetUpFolded } from '../../../src/dashboard/web/picture/logs/folds.js';
 import { cellAt, chooseWindow, columnOf } from '../../../src/dashboard/web/picture/logs/window.js';
 
 /** A follower whose log is committed up to `last`. */
@@ -41,4 +42,12 @@ test('a fold hides neither a lag nor the write of a deposed leader', () => {
     server(2, 20, { commit_index: 9, entries: [clocks(2, 14), command(15), clocks(16, 20)] }),
     server(3, 5, { entries: [clocks(2, 5)] }, 'crashed'),
   ], 12), ['1 2-5 6-9 10 11-14 15 16-20 21-90', '1 2-5 6-9 10 11-14 15 16-20', '1 2-5']);
+});
+
+test('the set-up of a new cluster takes one column, between the no-op and the first SET', () => {
+  const internal = (index) => ({ index, kind: 'command', text: '(cluster version 8)' });
+  const noop = { index: 1, kind: 'no-op', text: 'no-op' };
+  const entries = [noop, internal(2), clocks(3, 4), internal(5), command(6), internal(7)];
+  const { state, ...rest } = server(1, 7, { entries });
+  assert.deepEqual(foldedRows([{ ...rest, state: withSetUpFolded(state) }], 10), ['1 2-5 6 7']);
 });

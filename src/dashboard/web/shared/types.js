@@ -28,8 +28,8 @@
 /**
  * @typedef {object} EntrySummary
  * @property {number} index
- * @property {number} [first] It stands for a run of time entries, from here to `index`.
- * @property {'no-op' | 'time' | 'membership' | 'command'} kind
+ * @property {number} [first] It stands for a run of internal entries, from here to `index`.
+ * @property {'no-op' | 'time' | 'set-up' | 'membership' | 'command'} kind
  * @property {string} text
  * @property {boolean} [is_offending] A violation is about it, so it is marked and kept in view.
  */

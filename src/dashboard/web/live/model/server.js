@@ -1,5 +1,6 @@
 // What the page knows about one server, and how old that knowledge is.
 
+import { withSetUpFolded } from '../../picture/logs/folds.js';
 import { formatDuration } from '../../shared/format.js';
 
 /** @typedef {import('../../shared/types.js').Condition} Condition */
@@ -106,7 +107,8 @@ export class ServerRecord {
     else if (isOld && condition !== 'unreachable') condition = 'stale';
     const { id, report } = this;
     if (!report) return { id, condition, state: null, age_ms: 0, notes: [] };
-    const state = condition === 'up' ? this.#withRunningTimer(report, now) : report.state;
+    const state =
+      withSetUpFolded(condition === 'up' ? this.#withRunningTimer(report, now) : report.state);
     const notes = hasReport(condition) ? this.#notes(report) : [];
     const store = report.store ?? null;
     return { id, condition, state, age_ms: Math.max(0, now - this.stateAt), notes, store };

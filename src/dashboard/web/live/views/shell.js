@@ -36,6 +36,7 @@ export class Shell {
     this.#gate = gate;
     // A reload forgets the password, and all that was shown with it.
     this.#logout.addEventListener('click', () => location.reload());
+    document.getElementById('loading')?.remove();
     document.body.append(
       html('header', { class: 'top-bar' },
         html('h1', {}, 'Raft'), this.#name,

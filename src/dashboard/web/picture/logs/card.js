@@ -4,7 +4,8 @@ import { html, setAttributes, setText } from '../../shared/dom.js';
 import { formatCount } from '../../shared/format.js';
 import { onResize, reconcile, setVariables } from '../elements.js';
 import { highestLeader, statusOf } from '../roles.js';
-import { createRow, isInternal, shortText } from './row.js';
+import { isInternal } from './folds.js';
+import { createRow, shortText } from './row.js';
 import { chooseWindow, including, lastIndexOf } from './window.js';
 
 /** @import {ServerState, ServerView} from '../../shared/types.js' */

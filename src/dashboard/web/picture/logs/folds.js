@@ -1,13 +1,40 @@
-// Folds each run of entries that only advance the time into one column, which all rows share.
+// Folds each run of entries that only advance the time into one column, which all rows share. The
+// entries with which a new cluster sets itself up are such a run too.
 //
 // A *position* counts like an index, except that all entries of a fold have the same position.
 
-/** @import {ServerState} from '../../shared/types.js' */
+/** @import {EntrySummary, ServerState} from '../../shared/types.js' */
 
 /** @typedef {{first: number, last: number}} Fold */
 
 /** The rows are sampled separately, so a healthy server may seem to be this far behind. */
 const SKEW_ENTRIES = 3;
+
+/**
+ * @param {EntrySummary} entry
+ * @returns {boolean} No client or operator has asked for it.
+ */
+export function isInternal({ kind, text }) {
+  if (kind === 'no-op' || kind === 'time') return true;
+  return text.startsWith('(') && !text.startsWith('(a command of');
+}
+
+/**
+ * Joins the internal entries after the first no-op. No-ops stay, because they are part of Raft.
+ * @param {ServerState} state
+ * @returns {ServerState}
+ */
+export function withSetUpFolded(state) {
+  const [noop, ...rest] = state.entries;
+  const end = rest.findIndex((entry) => !isInternal(entry) || entry.kind === 'no-op');
+  const length = rest.slice(0, end < 0 ? rest.length : end)
+    .map(({ kind }) => kind).lastIndexOf('command') + 1;
+  if (noop?.index !== 1 || length < 2) return state;
+  const text = '(the new cluster records its version, members and limits)';
+  /** @type {EntrySummary} */
+  const run = { first: 2, index: rest[length - 1].index, kind: 'set-up', text };
+  return { ...state, entries: [noop, run, ...rest.slice(length)] };
+}
 
 /**
  * @param {ServerState[]} states
@@ -47,7 +74,8 @@ function mergedRuns(states) {
  */
 function cutsOf({ entries, terms, commit_index, durable_index, last_index }, head) {
   return [
-    ...entries.filter(({ kind }) => kind !== 'time').flatMap(({ index }) => [index - 1, index]),
+    ...entries.filter(({ kind }) => kind !== 'time' && kind !== 'set-up')
+      .flatMap(({ index }) => [index - 1, index]),
     ...terms.map(({ first }) => first - 1),
     ...[commit_index, durable_index, last_index].filter((index) => index < head - SKEW_ENTRIES),
   ];

@@ -4,6 +4,7 @@ import { html, setAttributes, setText } from '../../shared/dom.js';
 import { formatBytes, formatCount } from '../../shared/format.js';
 import { reconcile, setVariables } from '../elements.js';
 import { termColor } from '../terms.js';
+import { isInternal } from './folds.js';
 import { cellAt, columnOf } from './window.js';
 
 /** @import {EntrySummary, Follower, ServerState, ServerView} from '../../shared/types.js' */
@@ -221,19 +222,11 @@ function drawNote(note, state, follower, window) {
  */
 export function shortText({ kind, text }) {
   if (kind === 'membership') return 'members';
+  if (kind === 'set-up') return kind;
   if (kind === 'time') return text === 'clock' ? text : 'time';
   if (text.startsWith('(a command of')) return 'large';
   // The server describes the entries that it writes for itself in parentheses.
   return text.startsWith('(') ? 'internal' : text.replace(/ \(user revision \d+\)$/, '');
-}
-
-/**
- * @param {EntrySummary} entry
- * @returns {boolean} No client or operator has asked for it.
- */
-export function isInternal({ kind, text }) {
-  if (kind === 'no-op' || kind === 'time') return true;
-  return text.startsWith('(') && !text.startsWith('(a command of');
 }
 
 /**
