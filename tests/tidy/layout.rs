@@ -28,9 +28,9 @@ fn lines_and_files_stay_readable() {
                 violations.push(format!("{}:{}: over 100 columns", file.display(), number + 1));
             }
         }
-        let count = text.lines().count();
-        if file.starts_with("src/raft") && !file.ends_with("tests.rs") && count > 450 {
-            violations.push(format!("{}: {count} lines; is it two files?", file.display()));
+        let count = text.lines().filter(|line| !line.trim_start().starts_with("//")).count();
+        if file.starts_with("src/raft") && !file.ends_with("tests.rs") && count > 330 {
+            violations.push(format!("{}: {count} lines of code; is it two files?", file.display()));
         }
     }
     assert_none(&violations);
