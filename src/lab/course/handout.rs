@@ -138,7 +138,8 @@ fn shorten(files: &mut Files, exercise: &Exercise) -> Result<(), String> {
         files.retain(|file, _| !file.with_extension("").starts_with(&path));
     }
     for (_, file) in files.iter_mut().filter(|(path, _)| path.starts_with("src/raft")) {
-        file.bytes = without_compat(&String::from_utf8_lossy(&file.bytes)).into_bytes();
+        let source = without_mutant_names(&String::from_utf8_lossy(&file.bytes));
+        file.bytes = without_compat(&source).into_bytes();
     }
     let extensions = merge(files, Path::new(EXTENSIONS))?;
     put(files, EXTENSIONS, extensions);
@@ -147,6 +148,12 @@ fn shorten(files: &mut Files, exercise: &Exercise) -> Result<(), String> {
     let code = grader.split_inclusive('\n').filter(is_code);
     put(files, GRADER, [GRADER_HEADER].into_iter().chain(code).collect());
     Ok(())
+}
+
+/// The names would show where `debug` can hide its bug, and a mutant's diff is part of a solution.
+pub(super) fn without_mutant_names(source: &str) -> String {
+    let is_kept = |line: &&str| !line.trim_start().starts_with("// Mutant: ");
+    source.split_inclusive('\n').filter(is_kept).collect()
 }
 
 /// Removes the lines that re-export the names from earlier releases.

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::exercises::HIDDEN;
 use super::grader::{Body, Function};
-use super::{Exercise, source};
+use super::{Exercise, handout, source};
 use crate::lab::record::Edit;
 use crate::lab::tokens::tokenize;
 
@@ -155,5 +155,13 @@ fn every_mutant_that_can_be_hidden_changes_the_core() {
             let edited = source::apply(&original, edit).expect("the hunk applies");
             assert!(edit.file.starts_with("src/raft/") && edited != original, "{rule:?}");
         }
+    }
+}
+
+#[test]
+fn a_handout_names_no_mutant_that_can_be_hidden() {
+    let core = handout::without_mutant_names(&read_all(&root().join("src/raft")));
+    for rule in HIDDEN {
+        assert!(!core.contains(&format!("`{}`", rule.lesson().name)), "{rule:?}");
     }
 }
