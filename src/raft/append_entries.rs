@@ -21,6 +21,8 @@ impl Raft {
 
         // [AE2] The consistency check. It applies to heartbeats too, because they carry a commit
         // index, which is only meaningful for a log that matches the leader's.
+        // Without the check, this server could commit an earlier leader's entry at that index.
+        // Mutant: `heartbeat-without-check`
         if !self.log.contains(request.prev) {
             return self.reject_append(leader, request.prev);
         }
@@ -32,6 +34,8 @@ impl Raft {
 
         // [AE5] The bound is the last entry of this request, not of the log. Entries after it may
         // be left over from an earlier leader and yet to be overwritten.
+        // Committing them would apply commands that the other servers never apply.
+        // Mutant: `commit-own-last`
         self.commit_to(request.leader_commit.min(last_new_index));
     }
 
@@ -40,6 +44,7 @@ impl Raft {
     /// Only a real conflict truncates the log. A delayed request that carries fewer entries must
     /// not remove later ones, which the follower may already have acknowledged.
     fn merge_entries(&mut self, entries: Vec<Entry>) {
+        // Mutant: `truncate-always`
         let is_new = |entry: &Entry| !self.log.contains(entry.id);
         let Some(first_new) = entries.iter().position(is_new) else { return };
         let old_membership_index = self.log.membership_index();

@@ -22,6 +22,7 @@ impl Raft {
     pub(super) fn advance_commit_index(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
         let index = self.quorum_match_index(leader);
+        // Mutant: `commit-old-term`
         if index > self.commit_index && self.log.term_at(index) == Some(self.current_term) {
             self.commit_to(index);
         }
@@ -31,11 +32,19 @@ impl Raft {
     ///
     /// The leader sends entries while it is still writing them (diss. §10.2.1), so its own copy
     /// counts like a follower's: only as far as it is on disk.
+    ///
+    /// Otherwise, among three servers, an entry could commit while only one follower has it on
+    /// disk. If the leader then restarted, it and the other follower could elect a leader that
+    /// lacks the entry.
     fn quorum_match_index(&self, leader: &Leader) -> Index {
         self.log.membership().majority_value(|server| {
             if server == self.id {
+                // Mutant: `leader-counts-before-fsync`
                 self.durable.index()
             } else {
+                // Only voters count. A copy on any other server cannot keep a candidate that lacks
+                // the entry from winning.
+                // Mutant: `replica-commits`
                 leader.progress[&server].match_index
             }
         })
@@ -52,7 +61,11 @@ impl Raft {
     }
 
     /// [ALL1] Takes the next committed entries for the state machine, in log order.
+    ///
+    /// A state machine cannot undo a command. If it applied an uncommitted entry, a client could
+    /// read a write that the next leader discards.
     pub(super) fn take_committed_entries(&mut self, bytes_max: usize) -> Vec<Entry> {
+        // Mutant: `apply-uncommitted`
         let entries = self.log.slice_up_to(self.last_applied.next(), self.commit_index, bytes_max);
         if let Some(last) = entries.last() {
             assert!(last.id.index <= self.commit_index, "only committed entries are applied");

@@ -117,9 +117,14 @@ impl Durable {
 
     /// Accounts for a truncation at `from`. The entries on disk or in flight from there on are no
     /// longer the ones in the log.
+    ///
+    /// If they still counted, their replacements would be acknowledged without ever being written,
+    /// and a restart would bring the old entries back.
     pub fn clamp(&mut self, from: Index) {
         let last_kept = from.previous();
+        // Mutant: `no-clamp-durable`
         self.index = self.index.min(last_kept);
+        // Mutant: `no-clamp-in-flight`
         self.clamp_in_flight(last_kept);
     }
 
@@ -132,6 +137,8 @@ impl Durable {
         }
         self.index = snapshot.last.index;
         self.pending_base = Some(snapshot);
+        // Otherwise a write to the old log would mark entries of the new log as durable.
+        // Mutant: `install-ignores-write`
         self.clamp_in_flight(snapshot.last.index);
     }
 
@@ -181,7 +188,12 @@ impl Raft {
         self.durable.in_flight = Some(InFlight { ticket, hard_state, index });
         Some(Write {
             ticket,
+            // A vote usually comes without entries. If it were left out, `persisted` would release
+            // a vote that a crash can erase.
+            // Mutant: `hard-state-only-with-entries`
             hard_state: (hard_state != self.durable.hard_state).then_some(hard_state),
+            // Without the base, recovery would find a gap between the old entries and the new ones.
+            // Mutant: `no-base-record`
             base: self.durable.pending_base.take(),
             entries,
         })
@@ -202,6 +214,8 @@ impl Raft {
     }
 
     /// Whether the current term and vote are on disk.
+    ///
+    /// The term alone is not enough, because a server can vote long after it has stored the term.
     pub(super) fn hard_state_is_durable(&self) -> bool {
         self.durable.hard_state == self.hard_state()
     }

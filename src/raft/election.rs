@@ -98,6 +98,8 @@ impl Raft {
     }
 
     /// [C2] Becomes leader if a majority has voted for this server.
+    ///
+    /// Half of the votes are not enough, because the other half could elect a second leader.
     pub(super) fn count_votes(&mut self) {
         let Role::Candidate(candidate) = &self.role else { return };
         let voted = |server| candidate.granted.contains(&server);
@@ -118,6 +120,7 @@ impl Raft {
         let noop = EntryId::new(self.current_term, self.log.last_index().next());
         self.role = Role::Leader(Leader::new(self.log.membership().peers_of(self.id), noop.index));
         self.timer.leader_is_known();
+        // Mutant: `no-noop`
         self.append_as_leader(Payload::Noop);
         self.record(Event::BecameLeader { term: self.current_term, noop });
     }
@@ -164,11 +167,18 @@ impl Raft {
     }
 
     /// Moves to a new term and resets everything that was valid only in the old one.
+    ///
+    /// A leftover vote would be granted again in the new term, without a check of the candidate's
+    /// log. A leftover heartbeat ack could confirm a read of the new term (see `replies`).
     fn enter_term(&mut self, term: Term) {
         self.current_term = term;
+        // Mutant: `vote-outlives-term`
         self.voted_for = None;
         // A match with the old leader's log says nothing about the new leader's log.
+        // If it were acknowledged, the new leader would count entries that this server lacks.
+        // Mutant: `ack-outlives-term`
         (self.verified_index, self.acked_index) = (Index::ZERO, Index::ZERO);
+        // Mutant: `debts-outlive-term`
         self.pending_replies.clear();
         self.timer.term_begins();
         self.snapshots.abort_incoming();

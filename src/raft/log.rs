@@ -133,6 +133,9 @@ impl Log {
         let keep = self.offset(from);
         self.entries.truncate(keep);
         self.bytes_through.truncate(keep);
+        // Otherwise this server would count majorities among voters that were never agreed on.
+        // Mutant: `members-outlive-truncation`
+        // Mutant: `truncation-spares-members`
         self.memberships.retain(|(at, _)| *at < from);
     }
 
@@ -144,6 +147,9 @@ impl Log {
         }
         let base = self.snapshot_id_at(to);
         self.bytes_through_base = self.bytes_through(to);
+        // The membership at the new base must stay. A later membership may be uncommitted, and
+        // truncating it has to restore the previous voters.
+        // Mutant: `compaction-commits-members`
         while self.memberships.get(1).is_some_and(|(at, _)| *at <= to) {
             self.memberships.pop_front();
         }

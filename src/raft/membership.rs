@@ -164,8 +164,13 @@ impl Raft {
     }
 
     /// Whether the previous change and this term's no-op are both committed.
+    ///
+    /// Memberships that are two changes apart can have disjoint majorities. If servers 1 to 3 added
+    /// servers 4 and 5 at once, servers 1 and 2 could elect one leader, and servers 3 to 5 another.
+    /// The top of this file explains the no-op.
     pub(crate) fn can_change_membership(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
+        // Mutant: `membership-changes-overlap`
         self.log.membership_index() <= self.commit_index && leader.noop_index <= self.commit_index
     }
 

@@ -48,6 +48,10 @@
 //! `[AE3]` is the third rule for the receiver of AppendEntries in Figure 2. Likewise `RV` stands
 //! for RequestVote, `IS` for InstallSnapshot (Figure 13), and `ALL`, `F`, `C` and `L` for the rules
 //! for all servers, followers, candidates and leaders. `(S23)` is a row of `tests/scenarios.md`.
+//!
+//! A *mutant* is a deliberate bug that breaks one guard, and a comment at the guard names it.
+//! `raft-server lab run NAME` searches for a run in which the bug does harm. The course's exercises
+//! leave the names out.
 
 pub mod durability;
 pub mod interface;
@@ -189,6 +193,9 @@ impl Raft {
             options.election_min_ticks < options.election_max_ticks,
             "§5.2: election timeouts are drawn from a range"
         );
+        // A recovered entry may be uncommitted. If its membership replaced the snapshot's, a
+        // truncation would have no membership to fall back to.
+        // Mutant: `restart-commits-members`
         let log = Log::new(recovered.snapshot, membership, recovered.entries);
         let HardState { current_term, voted_for } = recovered.hard_state;
         assert!(log.last().term <= current_term, "no entry is newer than the recovered term");
@@ -258,6 +265,8 @@ impl Raft {
                 Message::RequestVote(_) if self.has_live_leader() => {
                     return self.ignore_candidate(from, term); // §6, ext::sticky_leader
                 }
+                // Otherwise a deposed leader would ignore its successor.
+                // Mutant: `higher-term-ignored`
                 _ => self.become_follower(term), // [ALL2]
             }
         }
@@ -272,8 +281,14 @@ impl Raft {
             | Message::InstallSnapshot(_)
                 if is_stale =>
             {
+                // If a deposed leader were obeyed, it could overwrite committed entries. If it were
+                // ignored, it might never learn the current term.
+                // Mutant: `stale-requests-ignored`
                 self.reject_stale_request(from, &message); // [AE1] [RV1] [IS1]
             }
+            // An old vote could elect a second leader in this term, and an old acknowledgement
+            // could commit an entry that the follower does not have.
+            // Mutant: `stale-replies-accepted`
             _ if is_stale => {}
             Message::RequestVote(request) | Message::TransferVote(request) => {
                 self.handle_request_vote(from, &request);

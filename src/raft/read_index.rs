@@ -72,8 +72,13 @@ impl Raft {
     /// the term that it was in at the time. The request does not count for check-quorum.
     pub fn request_read_for(&mut self, requester: ServerId, read: ReadId) -> Result<(), Refused> {
         let Role::Leader(leader) = &self.role else { return Err(self.not_leader()) };
+        // A new leader's commit index can lag, so a read at that index could miss a write that the
+        // previous leader has completed.
+        // Mutant: `read-before-noop`
         let index = self.commit_index.max(leader.noop_index);
         // An ack of the current number may have been sent before the read arrived.
+        // Another leader could have been elected and completed a write in between.
+        // Mutant: `read-joins-old-round`
         let round = leader.heartbeat_seq.next();
         let pending = UnconfirmedRead { read, index, round, asker: requester };
         if self.is_confirmed(leader, &pending) {
@@ -97,6 +102,10 @@ impl Raft {
     }
 
     /// Whether a majority followed this leader after the read arrived, and its index is committed.
+    ///
+    /// Without a majority, a partitioned leader would return values that its successor has already
+    /// overwritten. The requester counts as only one server, because it can be on the same side of
+    /// the partition.
     fn is_confirmed(&self, leader: &Leader, read: &UnconfirmedRead) -> bool {
         let UnconfirmedRead { index, round, asker: requester, .. } = *read;
         let has_acked = |server: ServerId| {
@@ -104,6 +113,8 @@ impl Raft {
                 || server == requester
                 || leader.progress[&server].round_echoed >= round
         };
+        // Mutant: `read-without-round`
+        // Mutant: `asker-is-enough`
         self.log.membership().has_majority(has_acked) && index <= self.commit_index
     }
 
@@ -164,6 +175,9 @@ impl Raft {
 
     /// Whether the oldest local read can be passed to the state machine, which requires that the
     /// entries up to its read index have been. Later reads wait behind it.
+    ///
+    /// A read that overtook those entries could miss a write that another server has already
+    /// applied and reported to its client.
     pub(super) fn has_local_read(&self) -> bool {
         self.local_reads.front().is_some_and(|outcome| match outcome {
             ReadOutcome::Ready { index, .. } => *index <= self.last_applied,

@@ -148,6 +148,7 @@ impl Raft {
             Some(bytes_max) => self.log.slice(progress.next_index, bytes_max),
             None => Vec::new(),
         };
+        // Mutant: `heartbeat-from-match`
         let prev = match progress.mode {
             // Every log contains `ZERO`, so heartbeats pass the check during a snapshot transfer.
             Mode::Snapshot(_) => EntryId::ZERO,
@@ -190,6 +191,9 @@ impl Raft {
     ///
     /// The reply states the follower's match index instead of a bare `success`. The leader need not
     /// know which request is being answered, so delayed and duplicate replies are harmless.
+    ///
+    /// What was sent proves nothing, because it may be lost or not yet on the follower's disk. A
+    /// leader that counted it could commit an entry that no majority has.
     pub(super) fn handle_append_entries_reply(
         &mut self,
         from: ServerId,
@@ -204,6 +208,7 @@ impl Raft {
             "Log Matching: {from} acknowledges entries that its leader does not have"
         );
         progress.heard_ago_ticks = 0;
+        // Mutant: `match-from-next-index`
         progress.matched(reply.match_index);
         if progress.match_index >= self.commit_index {
             progress.snapshots_in_a_row = 0;
@@ -230,6 +235,7 @@ impl Raft {
         self.detect_lost_entries(follower, prev); // ext::lost_log
         let Some(progress) = self.progress(follower) else { return };
         let is_stale = prev <= progress.match_index || prev >= progress.next_index;
+        // Mutant: `stale-refusals-obeyed`
         if is_stale || progress.is_sending_snapshot() {
             return;
         }

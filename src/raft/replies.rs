@@ -149,6 +149,7 @@ impl Raft {
     /// Whether the reply to a vote request can be sent. A granted vote must be on disk first, or
     /// the server could crash, restart and vote again in the same term. A rejection never waits.
     fn can_send_vote_reply(&self, to: ServerId) -> bool {
+        // Mutant: `vote-before-fsync`
         self.voted_for != Some(to) || self.hard_state_is_durable()
     }
 
@@ -164,9 +165,13 @@ impl Raft {
     /// The term must be on disk too. A server restarted in an earlier term could follow that
     /// term's leader again, which would overwrite the acknowledged entries.
     fn durable_match_index(&self) -> Index {
+        // Mutant: `ack-before-term`
         if !self.hard_state_is_durable() {
             return Index::ZERO;
         }
+        // The leader counts this index towards a majority. If the entries were only in memory, a
+        // crash could lose a write whose client has already received the reply.
+        // Mutant: `ack-before-fsync`
         self.throttle_ack(self.verified_index.min(self.durable.index())) // ext::backpressure
     }
 }

@@ -31,7 +31,12 @@ impl Raft {
     }
 
     /// [RV2] Decides whether a candidate whose log ends with `last` gets the vote.
+    ///
+    /// A server that voted twice in a term could complete the majorities of two candidates. A
+    /// server that voted for a log behind its own could elect a leader that lacks a committed
+    /// entry, and that leader would overwrite the entry on every follower.
     fn check_candidate(&self, last: EntryId) -> Result<(), VoteRefusal> {
+        // Mutant: `vote-twice`
         if self.voted_for.is_some() {
             Err(VoteRefusal::VotedForAnother)
         } else if self.leader().is_some() {
@@ -48,7 +53,12 @@ impl Raft {
 
     /// Whether a log that ends with `last` is at least as up-to-date as this server's (§5.4.1): the
     /// later last term wins, and with equal terms the longer log. That is the order of `EntryId`.
+    ///
+    /// Length alone is not enough. A partitioned leader can append any number of entries that never
+    /// commit, while its successor commits an entry in a shorter log.
     pub(super) fn is_up_to_date(&self, last: EntryId) -> bool {
+        // Mutant: `vote-for-any-log`
+        // Mutant: `up-to-date-by-length`
         last >= self.log.last()
     }
 
@@ -67,8 +77,12 @@ impl Raft {
 impl Raft {
     /// Whether a vote request is due to `to`. It implies that the candidate has voted for itself,
     /// so it waits for the disk like any other vote.
+    ///
+    /// Otherwise a candidate could crash, campaign in the same term again with a shorter log, and
+    /// count votes that were granted for the log that it has lost.
     pub(super) fn has_vote_request(&self, to: ServerId) -> bool {
         let Role::Candidate(candidate) = &self.role else { return false };
+        // Mutant: `vote-request-before-fsync`
         self.hard_state_is_durable() && candidate.requests.is_due(to)
     }
 
@@ -92,6 +106,8 @@ impl Raft {
         let Role::Candidate(candidate) = &mut self.role else { return };
         candidate.requests.answered(from);
         if reply.granted {
+            // If a duplicated reply counted twice, a minority could elect a leader.
+            // Mutant: `votes-as-a-number`
             candidate.granted.insert(from);
             self.count_votes(); // [C2]
         } else {

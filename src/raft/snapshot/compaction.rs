@@ -21,6 +21,8 @@ impl Raft {
         }
         let before_tail = self.log.index_before(snapshot_index, self.options.snapshots.tail_bytes);
         // Other servers' disks can commit an entry that this server has yet to write.
+        // If that entry were dropped from memory, the log on disk would be left with a gap.
+        // Mutant: `compact-beyond-disk`
         let mut target = before_tail.min(self.durable.index()).min(snapshot_index);
         if let Role::Leader(leader) = &self.role {
             let needed = leader.progress.values().filter_map(|it| self.catch_up_index(it));

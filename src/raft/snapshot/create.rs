@@ -59,6 +59,9 @@ impl Raft {
         };
         snapshots.writing = Some(snapshot);
         snapshots.writing_log_bytes = self.log.bytes_through(self.last_applied);
+        // The log's latest membership may still be overwritten. If the snapshot recorded it, a
+        // restart would bring it back.
+        // Mutant: `snapshot-newest-members`
         snapshots.writing_membership = self.log.membership_at(self.last_applied).clone();
         snapshot
     }

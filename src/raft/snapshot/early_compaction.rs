@@ -78,6 +78,9 @@ impl Raft {
         }
         // The leader's own disk counts too: after a crash it would need whatever is missing there.
         let on_leader = self.durable.index().min(self.commit_index);
+        // A majority is not enough. No snapshot may cover these entries yet, so the leader would
+        // have nothing to send to a follower that lacks them.
+        // Mutant: `settled-when-committed`
         let on_followers = self.awaited(leader).map(|progress| progress.match_index);
         known.max(on_followers.fold(on_leader, Index::min))
     }

@@ -164,6 +164,7 @@ impl Raft {
             // The next acknowledgement supersedes any progress report.
             self.pending_replies.values_mut().for_each(|pending| pending.install = None);
         }
+        // Restoring an older snapshot would undo writes that clients may already have read.
         let is_ahead = index > self.last_applied;
         if is_ahead {
             self.restore_from(snapshot, membership, bytes);
@@ -187,10 +188,15 @@ impl Raft {
         self.durable.begin_after(snapshot, log_matches);
         if log_matches {
             // [IS6] Later entries are kept. They may have been acknowledged and counted.
+            // Dropping them could leave a committed entry on less than a majority.
+            // Mutant: `snapshot-drops-suffix`
             self.log.compact(index);
             self.log.set_membership_at_base(membership);
         } else {
             assert!(!self.is_leader(), "Leader Completeness: {snapshot} is committed");
+            // An uncommitted membership is discarded with its entry. Otherwise this server would
+            // count majorities among voters that were never agreed on.
+            // Mutant: `install-keeps-stale-members`
             self.log = Log::new(snapshot, membership, Vec::new()); // [IS7]
         }
         if *self.log.membership() != old_membership {
@@ -231,6 +237,8 @@ impl Snapshots {
         }
         let incoming = self.incoming.as_mut().expect("set above");
         // [IS3] The file is only appended to, so duplicates and out-of-order chunks are dropped.
+        // Appending them would produce a file of the right length with the wrong content.
+        // Mutant: `snapshot-parts-any-offset`
         let is_next = offset_bytes == incoming.accepted_bytes;
         if is_next && length_bytes > 0 && incoming.accepted_bytes < incoming.total_bytes {
             incoming.accepted_bytes += length_bytes;
