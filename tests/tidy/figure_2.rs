@@ -1,6 +1,7 @@
-//! Every rule of the paper's Figures 2 and 13 is tagged in the code and on a test.
+//! Every rule of the paper's Figures 2 and 13 is tagged in the code and on a test, and every
+//! mutant that the core names exists.
 
-use crate::source::{files, read};
+use crate::source::{assert_none, files, read};
 
 /// The rules of Figure 2 and Figure 13, in the figures' order.
 const TAGS: [&str; 27] = [
@@ -34,4 +35,24 @@ fn every_rule_of_figure_2_has_a_test() {
         assert!(code.starts_with("#["), "{tag} in tests/raft/paper is not on a test");
         last = position;
     }
+}
+
+/// The form is fixed, because the course removes these lines from its handouts.
+#[test]
+fn every_mutant_that_the_core_names_exists() {
+    let records: String = files("src/lab/mutants", ".diff").into_iter().map(|it| it.1).collect();
+    let names = records.lines().filter_map(|line| line.strip_prefix("mutant:"));
+    let names: Vec<_> = names.map(|name| format!("`{}`", name.trim())).collect();
+    let names_a_mutant =
+        |line: &&str| line.contains("Mutant") || names.iter().any(|name| line.contains(name));
+    let mut violations = Vec::new();
+    for (file, text) in files("src/raft", ".rs") {
+        for line in text.lines().map(str::trim).filter(names_a_mutant) {
+            if !names.iter().any(|name| line.strip_prefix("// Mutant: ") == Some(name)) {
+                let expected = "// Mutant: `NAME`, with a name from src/lab/mutants";
+                violations.push(format!("{}: {line}: expected {expected}", file.display()));
+            }
+        }
+    }
+    assert_none(&violations);
 }
