@@ -68,6 +68,7 @@ impl Raft {
             from > self.verified_index,
             "Leader Append-Only: this term's leader replaces its own entry at {from}"
         );
+        assert!(!self.is_leader(), "Leader Append-Only: a leader never truncates its log");
         self.record(Event::Truncated { from, last: self.log.last_index() });
         self.durable.clamp(from);
         self.log.truncate(from);

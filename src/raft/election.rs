@@ -74,6 +74,7 @@ impl Raft {
     /// [C1] Starts an election: increments the term, votes for itself, restarts the timer and
     /// requests votes from all other servers.
     pub(super) fn become_candidate(&mut self, is_transfer: bool) {
+        assert!(!self.is_leader(), "a leader steps down before it campaigns");
         self.enter_term(self.current_term.next());
         self.voted_for = Some(self.id);
         self.restart_election_timer();
@@ -117,6 +118,7 @@ impl Raft {
     fn become_leader(&mut self) {
         assert!(self.hard_state_is_durable(), "Election Safety: a leader's own vote is on disk");
         assert_eq!(self.voted_for, Some(self.id), "Election Safety: a leader voted for itself");
+        assert!(matches!(self.role, Role::Candidate(_)), "Election Safety: only a candidate wins");
         let noop = EntryId::new(self.current_term, self.log.last_index().next());
         self.role = Role::Leader(Leader::new(self.log.membership().peers_of(self.id), noop.index));
         self.timer.leader_is_known();

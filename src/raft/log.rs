@@ -262,6 +262,7 @@ impl Log {
 
     /// The position of `index` in `entries`. `index` must be after `base`.
     fn offset(&self, index: Index) -> usize {
+        assert!(index > self.base().index, "compacted entries are never read");
         let offset = index.0 - self.base().index.0 - 1;
         usize::try_from(offset).expect("a log in memory is shorter than the address space")
     }

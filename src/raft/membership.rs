@@ -95,6 +95,7 @@ impl Raft {
     /// Starts to send the log to a server that has no vote, unless the leader already does.
     pub(super) fn replicate_to(&mut self, server: ServerId) {
         let Role::Leader(leader) = &mut self.role else { return };
+        assert!(!self.log.membership().contains(server), "a learner or read replica is no voter");
         let mut progress = Progress::new(self.log.last_index().next());
         // The server may already have forwarded writes, whose clients wait for the commit.
         progress.commit_awaited = self.log.last_index();
@@ -183,6 +184,10 @@ impl Raft {
         if !next.has_majority(|server| self.keeps_up(leader, server)) {
             return Err(Refused::NoMajorityLeft);
         }
+        assert!(
+            next.distance(self.log.membership()) <= 1,
+            "majorities overlap: a change adds or removes at most one voter"
+        );
         self.propose_payload(Payload::Membership(next))?;
         self.record_membership();
         // The new majority may be smaller.

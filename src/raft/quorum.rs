@@ -67,9 +67,16 @@ impl Membership {
     ///
     /// For three servers at 7, 5 and 3 it is 5, because two of them have at least 5.
     pub fn majority_value<T: Ord + Copy>(&self, value: impl Fn(ServerId) -> T) -> T {
+        assert!(!self.is_unknown(), "a majority needs at least one voter");
         let mut values: Vec<T> = self.servers().map(value).collect();
         values.sort_unstable();
         values[values.len() - self.majority()]
+    }
+
+    /// The number of servers that are in only one of the two memberships.
+    pub(super) fn distance(&self, other: &Membership) -> usize {
+        self.servers().filter(|&server| !other.contains(server)).count()
+            + other.servers().filter(|&server| !self.contains(server)).count()
     }
 
     pub(crate) fn majority(&self) -> usize {

@@ -84,6 +84,10 @@ impl Raft {
         if self.is_confirmed(leader, &pending) {
             self.finish_read(&pending, ReadOutcome::Ready { read, index });
         } else if let Role::Leader(leader) = &mut self.role {
+            assert!(
+                leader.reads.back().is_none_or(|last| last.round <= round && last.index <= index),
+                "sequence numbers and read indexes never decrease along the queue"
+            );
             leader.reads.push_back(pending);
         }
         Ok(())

@@ -28,6 +28,7 @@ pub struct PreCandidate {
 impl Raft {
     /// Starts a trial election. A server that is not a voter just keeps waiting.
     pub(in crate::raft) fn become_pre_candidate(&mut self) {
+        assert!(!self.is_leader(), "a leader steps down before it campaigns");
         if self.is_candidacy_postponed() {
             return self.campaign_later();
         }
