@@ -18,7 +18,7 @@ Settings come from cluster.toml; data and logs are kept in data/N/.
   --secure       TLS on all ports and a random password, kept in data/N/tls/ and data/N/password;
                  the data is kept, and the cluster stays secure until --clean
   --clean        start with an empty cluster: remove the data of earlier runs from data/N/
-  --teaching     run exactly the threads of the tour, and enable the FAULT command, which injects
+  --teaching     give each step its own thread, and enable the FAULT command, which injects
                  partitions, pauses and slow disks
   --base-port P  use other ports; the data is kept
   --release      fully optimized build, for benchmarks; the default build compiles faster
