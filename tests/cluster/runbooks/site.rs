@@ -41,7 +41,10 @@ impl Site {
         let (hosts, mut runbook) = (Hosts::new(hosts, network), Runbook::open(DEPLOY));
         // Each host already has the binary.
         runbook.next("cargo install");
-        hosts.run_all(1, runbook.until("serve --bootstrap"));
+        // Some runbooks need a cluster without backups. The README's test keeps the option.
+        let mut commands = runbook.until("serve --bootstrap");
+        commands.iter_mut().for_each(|it| *it = it.replace(" --backups /mnt/backups", ""));
+        hosts.run_all(1, commands);
         Site::new(hosts, runbook.next("serve --bootstrap"))
     }
 
