@@ -53,7 +53,7 @@
 //!   disks, or a lost disk and a late message, in one exact order. `server/bootstrap` scripts them.
 //! - *A full server discards what it cannot store before it campaigns; a failed snapshot is retried
 //!   when space is free.* Simulated disks regain their space, and there is no disk monitor.
-//! - *No lock is held while sending* (L15), and *a cloned data directory is rejected* by the
+//! - *No lock is held while sending* (M15), and *a cloned data directory is rejected* by the
 //!   handshake. Both are tested with real processes.
 
 // Public for the binary.

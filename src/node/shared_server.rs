@@ -378,7 +378,7 @@ mod tests {
         server.submit_requests([(ClientId(1), Slot(0), write)]);
     }
 
-    /// L15: nothing is sent under the lock, or a slow client would stop the whole server.
+    /// M15: nothing is sent under the lock, or a slow client would stop the whole server.
     #[test]
     fn answers_are_handed_out_after_the_lock_is_released() {
         let harness = Harness::follower_of_three();

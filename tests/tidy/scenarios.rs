@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::source::{files, read, root};
 
-/// The rows that `prose` names: `S1`, `L10`, or three in `S1–S3`. `[L1]` is no row but a rule of
+/// The rows that `prose` names: `S1`, `M10`, or three in `S1–S3`. `[L1]` is no row but a rule of
 /// Figure 2.
 fn rows_named(prose: &str) -> Vec<String> {
     let mut rows: Vec<(char, u32)> = Vec::new();
@@ -15,7 +15,7 @@ fn rows_named(prose: &str) -> Vec<String> {
         let word = piece.trim_end_matches(|letter: char| !letter.is_alphanumeric());
         let number = word.get(1..).filter(|digits| matches!(digits.len(), 1 | 2));
         let number = number.and_then(|digits| digits.parse::<u32>().ok());
-        let row = word.chars().next().filter(|kind| "SL".contains(*kind)).zip(number);
+        let row = word.chars().next().filter(|kind| "SM".contains(*kind)).zip(number);
         match (row, range_from.take()) {
             (Some((kind, last)), Some((same, first))) if kind == same => {
                 rows.extend((first + 1..=last).map(|number| (kind, number)));
@@ -30,7 +30,7 @@ fn rows_named(prose: &str) -> Vec<String> {
 
 #[test]
 fn every_scenario_that_is_named_has_a_row() {
-    assert_eq!(rows_named("(L3, S8), S1–S3: [L4], `L5`"), ["L3", "S8", "S1", "S2", "S3", "L5"]);
+    assert_eq!(rows_named("(M3, S8), S1–S3: [L4], `M5`"), ["M3", "S8", "S1", "S2", "S3", "M5"]);
     let table = read("tests/scenarios.md");
     let known: Vec<String> = table
         .lines()

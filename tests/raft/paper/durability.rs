@@ -9,7 +9,7 @@ use raft_server::raft::types::{HardState, ServerId};
 use crate::support::*;
 
 /// Figure 2, "persistent state": a vote that is sent and then lost can elect two leaders in one
-/// term (S1, L9).
+/// term (S1, M9).
 #[test]
 fn a_vote_is_on_disk_before_it_is_sent() {
     let mut voter = server(2);
@@ -69,7 +69,7 @@ fn vote_requests_wait_for_the_candidates_own_vote_to_be_on_disk() {
     assert_eq!(candidate.role_name(), RoleName::Leader);
 }
 
-/// §5.3: an acknowledgement counts towards a commit, so it covers only what is on disk (S33, L9). A
+/// §5.3: an acknowledgement counts towards a commit, so it covers only what is on disk (S33, M9). A
 /// heartbeat ack does not wait, or a slow disk would look like a dead server (S48).
 #[test]
 fn a_heartbeat_ack_is_sent_at_once_but_entries_wait_for_the_disk() {

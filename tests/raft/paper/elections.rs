@@ -302,7 +302,7 @@ fn a_leader_without_a_majority_steps_down() {
 }
 
 /// §5.2: a leader's election timer does not run. It restarts when leadership ends, in the same term
-/// or a higher one. Otherwise the old leader would disrupt its successor at once (L1).
+/// or a higher one. Otherwise the old leader would disrupt its successor at once (M1).
 #[test]
 fn a_former_leader_waits_a_whole_timeout() {
     let late_winner = || {
@@ -340,7 +340,7 @@ fn vote_requests_are_resent_after_a_reconnect() {
     }
 }
 
-/// This holds for a vote of an earlier term, and for one that arrives after the election (L4).
+/// This holds for a vote of an earlier term, and for one that arrives after the election (M4).
 #[test]
 fn a_late_vote_elects_nobody() {
     let mut candidate = server(1).in_term(4).candidate();

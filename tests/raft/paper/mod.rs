@@ -4,7 +4,7 @@
 //! Almost every test drives a single server: given a state, when an input arrives, then a property
 //! holds.
 //!
-//! (S8) and (L3), in parentheses, are rows of `tests/scenarios.md`. `[L3]` is a rule of Figure 2.
+//! (S8) and (M3), in parentheses, are rows of `tests/scenarios.md`. `[L3]` is a rule of Figure 2.
 
 mod durability;
 mod elections;
@@ -58,7 +58,7 @@ fn a_conflicting_entry_and_all_that_follow_are_deleted() {
     assert_eq!(follower.log_ids(), [(1, 1), (2, 1), (3, 2)]);
 }
 
-/// [AE4] §5.3: new entries are appended; those that the log already holds stay (L3, S8).
+/// [AE4] §5.3: new entries are appended; those that the log already holds stay (M3, S8).
 #[test]
 fn only_entries_that_are_missing_are_appended() {
     let mut follower = server(2).with_log(&[(1, 1)]);
@@ -94,7 +94,7 @@ fn a_stale_candidate_is_rejected_with_the_current_term() {
 }
 
 /// [RV2] §5.2, §5.4.1: one vote a term, and only for a log that holds everything that may be
-/// committed. The last entry's term counts before the log's length (L10, S6).
+/// committed. The last entry's term counts before the log's length (M10, S6).
 #[test]
 fn one_vote_a_term_for_a_log_at_least_as_up_to_date() {
     let voter = || server(2).with_log(&[(1, 1), (2, 2), (3, 2)]);
@@ -152,7 +152,7 @@ fn committed_entries_are_applied_once_and_in_order() {
 }
 
 /// [ALL2] §5.1: this holds for any role and any kind of message. A deposed leader's election timer
-/// runs again (L1).
+/// runs again (M1).
 #[test]
 fn a_higher_term_makes_any_server_a_follower() {
     let messages: [Message; 4] = [
@@ -190,7 +190,7 @@ fn a_follower_only_responds() {
 }
 
 /// [F2] §5.2: only the leader's messages and a granted vote restart the election timer. If any
-/// request did, a server that cannot win could keep the others from campaigning (L1).
+/// request did, a server that cannot win could keep the others from campaigning (M1).
 #[test]
 fn a_follower_that_times_out_starts_an_election() {
     let ticks_to_timeout = |disturb: &dyn Fn(&mut crate::support::Server)| {
@@ -257,7 +257,7 @@ fn a_candidate_votes_for_itself_and_requests_votes() {
     assert_eq!(candidate.role_name(), RoleName::Candidate, "its timer restarted");
 }
 
-/// [C2] §5.2: a candidate needs a majority of all servers, itself included, each once (L4, S5).
+/// [C2] §5.2: a candidate needs a majority of all servers, itself included, each once (M4, S5).
 #[test]
 fn a_majority_of_votes_makes_a_leader() {
     let mut candidate = server(1).of(5).in_term(3).candidate();
@@ -273,7 +273,7 @@ fn a_majority_of_votes_makes_a_leader() {
 }
 
 /// [C3] §5.2: the sender of an AppendEntries of the current term is the leader, even if the logs do
-/// not match (L11).
+/// not match (M11).
 #[test]
 fn a_candidate_yields_to_the_leader_of_its_term() {
     let (empty, longer_than_ours) = (append(term(1)), append(term(1)).after(7, 1));
@@ -405,7 +405,7 @@ fn a_leader_appends_and_answers_after_applying() {
 }
 
 /// [L3] §5.3: a follower is sent the entries that it lacks. If the logs do not match, the leader
-/// backs up. The match index comes from the reply, not from what was sent (L5).
+/// backs up. The match index comes from the reply, not from what was sent (M5).
 #[test]
 fn a_leader_backs_up_until_the_logs_agree_and_sends_the_rest() {
     let mut leader = server(1).with_log(&[(1, 1), (2, 1), (3, 3), (4, 3)]).leader();
@@ -427,7 +427,7 @@ fn a_leader_backs_up_until_the_logs_agree_and_sends_the_rest() {
 }
 
 /// [L4] §5.3, §5.4.2, Figure 8: only an entry of the leader's own term commits by being on a
-/// majority. All earlier entries commit with it (L6, S4).
+/// majority. All earlier entries commit with it (M6, S4).
 #[test]
 fn an_old_entry_commits_only_through_one_of_the_current_term() {
     let mut leader = server(1).of(5).with_log(&[(1, 1), (2, 2)]).leader(); // its no-op is 3@T3

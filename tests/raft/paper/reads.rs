@@ -25,7 +25,7 @@ fn read_after_a_pause(leader: &mut Server, read: u64, quickest: ServerId) {
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(read), 1)]);
 }
 
-/// §8: a majority must confirm the leadership after the read arrived (L7, S21).
+/// §8: a majority must confirm the leadership after the read arrived (M7, S21).
 #[test]
 fn a_read_waits_for_heartbeat_acks_from_a_majority() {
     let mut leader = server(1).of(5).steady_leader();
@@ -329,7 +329,7 @@ fn reads_that_arrive_together_share_a_round() {
 }
 
 /// §8: a fresh leader has all committed entries, but does not know which of its entries they are
-/// until its no-op commits (L8, S22).
+/// until its no-op commits (M8, S22).
 #[test]
 fn a_fresh_leaders_read_waits_for_its_no_op() {
     let mut leader = server(1).with_log(&[(1, 1), (2, 1)]).leader(); // its no-op is 3@T2
@@ -379,7 +379,7 @@ fn reads_fail_when_leadership_ends() {
     assert_eq!(isolated.request_read(READ), Err(Refused::NotLeader { hint: None }));
 }
 
-/// Its sequence number can be higher than any of this term (S23, L4).
+/// Its sequence number can be higher than any of this term (S23, M4).
 #[test]
 fn a_heartbeat_ack_of_an_earlier_term_confirms_nothing() {
     let mut leader = server(1).in_term(1).steady_leader();

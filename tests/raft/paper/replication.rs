@@ -13,7 +13,7 @@ fn ids(messages: &[AppendEntries]) -> Vec<Vec<EntryId>> {
 }
 
 /// §5.3: a heartbeat is not a special message: an empty AppendEntries is checked like any other
-/// (L2, S9).
+/// (M2, S9).
 #[test]
 fn a_heartbeat_checks_the_previous_entry_too() {
     let mut follower = server(2).with_log(&[(1, 1)]);

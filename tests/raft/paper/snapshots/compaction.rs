@@ -3,7 +3,7 @@
 use super::{commit_up_to, sending_leader};
 use crate::support::*;
 
-/// Entries can commit on other servers' disks first. They must still be written here (L13).
+/// Entries can commit on other servers' disks first. They must still be written here (M13).
 #[test]
 fn only_durable_entries_are_compacted() {
     let mut follower = server(2).in_term(1);

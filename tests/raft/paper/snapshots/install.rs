@@ -127,7 +127,7 @@ fn an_installed_snapshot_replaces_older_ones() {
 }
 
 /// [IS6] If the log matches the snapshot, the entries after it stay. They may be acknowledged
-/// (L12).
+/// (M12).
 #[test]
 fn a_suffix_that_agrees_is_kept() {
     let log = [(1, 1), (2, 1), (3, 2), (4, 2), (5, 2), (6, 2), (7, 3)];
@@ -145,7 +145,7 @@ fn a_log_that_does_not_agree_is_discarded() {
     for log in [&[(1, 1)][..], &[(1, 1), (2, 1), (3, 1), (4, 1), (5, 1), (6, 1)]] {
         let mut follower = installed(log);
         assert_eq!(follower.log_ids(), []);
-        assert_eq!(follower.log().last(), at(5, 2), "the snapshot's last term is kept (L12)");
+        assert_eq!(follower.log().last(), at(5, 2), "the snapshot's last term is kept (M12)");
         let write = follower.take_write(usize::MAX).expect("the journal must restart");
         assert_eq!((write.base, write.entries.len()), (Some(snapshot(5, 2)), 0));
         follower.persisted(write.ticket);
