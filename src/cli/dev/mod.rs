@@ -53,7 +53,7 @@ pub struct DevArguments {
     /// Start with an empty cluster: remove the data of earlier runs
     #[arg(long)]
     clean: bool,
-    /// Run exactly the threads of the tour, and enable the FAULT command, which injects
+    /// Give each step its own thread, and enable the FAULT command, which injects
     /// partitions, pauses and slow disks
     #[arg(long)]
     teaching: bool,
