@@ -223,7 +223,8 @@ fn members_by_status(connection: &mut Connection, address: &str) -> io::Result<M
     let mut status = status(connection)?;
     let ServerStatus { report, details, .. } = &mut status;
     let addresses = &mut details.client_addresses;
-    // `address` may be that of a proxy, so it only stands in for a server that does not name its own.
+    // `address` may be that of a proxy, so it only stands in for a server that does not name its
+    // own.
     addresses.entry(report.server).or_insert_with(|| address.to_owned());
     // Release 0.1.0 names the leader's address only in a redirection. This transfer would do
     // nothing even if the server had become the leader meanwhile.

@@ -6,8 +6,8 @@
 //! allocates nothing for lengths that a client merely declares (S88).
 //!
 //! The first byte determines the framing: `*` starts a RESP array (see `array`), and any other
-//! byte starts a line (see `quoting` and `text`). Another RESP type ends the input, because the next
-//! line could be a value, unless a person has evidently pasted a reply or a prompt.
+//! byte starts a line (see `quoting` and `text`). Another RESP type ends the input, because the
+//! next line could be a value, unless a person has evidently pasted a reply or a prompt.
 
 use std::fmt;
 

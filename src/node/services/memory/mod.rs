@@ -1,21 +1,21 @@
 //! Keeps the server within its [memory plan](crate::config::memory).
 //!
-//! The [`gauge`] measures, the [`policy`] decides, and the other files act. Memory is *short* if less
-//! is free than one entry may need, and what is free beyond that is *spare*. The whole policy:
+//! The [`gauge`] measures, the [`policy`] decides, and the other files act. Memory is *short* if
+//! less is free than one entry may need, and what is free beyond that is *spare*. The whole policy:
 //!
 //! 1. A pool may always use its share, and borrows what is spare. When none is left, the pool that
 //!    has borrowed most gives way ([`shares`]).
 //! 2. The requests in progress take turns within the share of the clients ([`budget`]). What only
 //!    waits for a slow client is borrowed instead, and the kernel holds little of it
 //!    ([`socket_buffers`]). A client with many unread replies must read before it gets more.
-//! 3. Slow clients and one of the [`slow_reads`] may even use the memory of an entry, until an entry
-//!    or a large request *recalls* it. The read then starts again.
+//! 3. Slow clients and one of the [`slow_reads`] may even use the memory of an entry, until an
+//!    entry or a large request *recalls* it. The read then starts again.
 //! 4. A client that has stalled for a second is evicted if its memory cannot be borrowed and others
 //!    need it ([`enforcer`]).
 //! 5. While memory is short, the applier waits for whatever is freed without its help: unread
-//!    replies, slow reads, a snapshot, or the garbage of the [`reclaimer`]. After a second, it evicts
-//!    the clients with the most unread replies. Reads and short commands need less memory, and wait
-//!    later ([`pressure`]).
+//!    replies, slow reads, a snapshot, or the garbage of the [`reclaimer`]. After a second, it
+//!    evicts the clients with the most unread replies. Reads and short commands need less memory,
+//!    and wait later ([`pressure`]).
 //! 6. A large request waits until its copies fit. Connections beyond their share are refused while
 //!    memory is short for good.
 //! 7. Writes slow down if they use up memory faster than a snapshot progresses ([`pacing`]).

@@ -59,8 +59,8 @@ fn try_execute(
             .iter()
             .any(|it| it.contains(&ours.0) && node.peers.ids().iter().all(|id| it.contains(&id.0)))
     {
-        lines[0] += "; nothing is cut, because all servers are in one group: separate groups with |, \
-                     as in 1 | 2,3";
+        lines[0] += "; nothing is cut, because all servers are in one group: separate groups \
+                     with |, as in 1 | 2,3";
     }
     Ok(lines)
 }

@@ -50,8 +50,8 @@ impl ClientBudget {
         used_bytes - borrowed_bytes(slow_bytes, allowed_bytes, self.limit_bytes)
     }
 
-    /// See [`ClientLoad::drops_listener`]. Listeners that share short messages are charged more than
-    /// they take, so a new measurement must confirm the result.
+    /// See [`ClientLoad::drops_listener`]. Listeners that share short messages are charged more
+    /// than they take, so a new measurement must confirm the result.
     pub fn drops_listener(&self, bytes: usize, fair_bytes: usize) -> bool {
         let fair_bytes = fair_bytes.min(self.limit_bytes);
         let drops = || self.load().drops_listener(bytes, fair_bytes, self.slow_reply_bytes_max());

@@ -19,8 +19,9 @@ pub struct Borrowing {
 }
 
 impl Borrowing {
-    /// Their share, plus what they may borrow by the `rule` of all pools, which takes what they hold
-    /// and what is spare. Their sockets and reservations are not resident, and so are given here.
+    /// Their share, plus what they may borrow by the `rule` of all pools, which takes what they
+    /// hold and what is spare. Their sockets and reservations are not resident, and so are given
+    /// here.
     pub fn allowed_bytes(
         &mut self,
         memory: &Measured,

@@ -52,8 +52,8 @@ impl ClientLoad {
         self.used_bytes.saturating_sub(self.borrowable_bytes())
     }
 
-    /// What the connection takes from the others. Slow clients take nothing if they can borrow most of
-    /// their memory, and leave the others half of the budget.
+    /// What the connection takes from the others. Slow clients take nothing if they can borrow most
+    /// of their memory, and leave the others half of the budget.
     fn counted_of(&self, stall: Stall) -> usize {
         let can_borrow = self.slow_bytes - self.borrowable_bytes()
             <= self.borrowable_bytes().min(self.limit_bytes / 2);
@@ -94,8 +94,8 @@ impl ClientLoad {
         is_needed && !self.lends_to(stall)
     }
 
-    /// The timeout after a round of evictions. It falls while they do not suffice, because thousands
-    /// of stalled clients are admitted only a few at a time.
+    /// The timeout after a round of evictions. It falls while they do not suffice, because
+    /// thousands of stalled clients are admitted only a few at a time.
     pub fn shorter_timeout(&self, timeout: Duration) -> Option<Duration> {
         let is_exhausted = self.waiting > 0 || self.counted_bytes() > self.limit_bytes;
         is_exhausted.then(|| STALL_TIMEOUT_MIN.max(timeout / 2))

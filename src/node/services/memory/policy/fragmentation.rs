@@ -36,7 +36,8 @@ pub fn least_gain_bytes(memory: &Measured, store_bytes: u64) -> u64 {
 }
 
 impl Fragmentation {
-    /// Takes what no pool counts, and what slow reads are charged. Returns whether to refuse growth.
+    /// Takes what no pool counts, and what slow reads are charged. Returns whether to refuse
+    /// growth.
     pub fn observe(
         &mut self,
         memory: &Measured,

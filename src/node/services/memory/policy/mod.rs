@@ -1,6 +1,7 @@
 //! The decisions about memory, as plain functions of what was [`Measured`].
 //!
-//! Nothing here reads a clock or the process, so `tests.rs` has each past fault as a row of a table.
+//! Nothing here reads a clock or the process, so `tests.rs` has each past fault as a row of a
+//! table.
 
 pub mod borrowing;
 pub mod eviction;
@@ -135,8 +136,8 @@ impl Measured<'_> {
     /// clients would not be freed by waiting.
     ///
     /// Replies are charged only when they exist, and one connection may exceed the share anyway. So
-    /// usually only twice the share shows that clients do not keep up. But a fragmented heap may not
-    /// leave that much, so the amount falls with the free memory, down to half the share.
+    /// usually only twice the share shows that clients do not keep up. But a fragmented heap may
+    /// not leave that much, so the amount falls with the free memory, down to half the share.
     pub fn must_clients_free(&self, wanted_bytes: u64) -> bool {
         let share_bytes = self.share(Pool::Clients);
         let tolerated_bytes =

@@ -1,5 +1,5 @@
-//! Each row is a situation on a server of 256 MiB, mostly from a past fault, and the right decision.
-//! Its shares are 64 MiB for an entry, 32 for the clients and 16 for the process.
+//! Each row is a situation on a server of 256 MiB, mostly from a past fault, and the right
+//! decision. Its shares are 64 MiB for an entry, 32 for the clients and 16 for the process.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};

@@ -83,8 +83,8 @@ struct Progress {
     charged_bytes: Cell<u64>,
     /// The part of `charged_bytes` that is not resident yet.
     reserved_bytes: Cell<u64>,
-    /// After a large step: the [`touched_bytes`] at which it has been allocated, and what then stays
-    /// reserved.
+    /// After a large step: the [`touched_bytes`] at which it has been allocated, and what then
+    /// stays reserved.
     large_step: Cell<Option<(u64, u64)>>,
     /// The count of recalls at the last check.
     recalls: Cell<u64>,
