@@ -199,9 +199,10 @@ fn sorted<'a>(
     options: &Options<'_>,
 ) -> Result<Vec<Member<'a>>, Failure> {
     let not_a_number = || Failure::new("One or more scores can't be converted into double");
-    // The price is log format, and has memory for two rows. A read pays only for the one it needs.
-    let count = if reader.budget.is_read() { elements.len().div_ceil(2) } else { elements.len() };
-    reader.budget.charge_fixed(Step::Sort, count)?;
+    reader.budget.charge_fixed(Step::Sort, elements.len())?;
+    // The price has memory for two rows, but the sort works in place.
+    let unused_bytes = elements.len() * size_of::<(f64, Option<Member<'_>>, Member<'_>)>();
+    reader.budget.supervisor.iter().for_each(|it| it.will_not_use(unused_bytes));
     reader.budget.charge(Step::LookUp, options.by.map_or(0, |_| elements.len()))?;
     let mut rows = Vec::with_capacity(elements.len());
     for element in elements {

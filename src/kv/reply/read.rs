@@ -36,6 +36,9 @@ pub(crate) trait Supervisor {
     /// It is about to need this much in all, including the encoding of its reply. For its
     /// work so far, it may still allocate `later_bytes` without asking again.
     fn allows_memory(&self, bytes: usize, later_bytes: usize) -> bool;
+
+    /// It will never allocate this much of what it has just asked for.
+    fn will_not_use(&self, _bytes: usize) {}
 }
 
 /// The execution of a query on a state that is too old for a linearizable read.

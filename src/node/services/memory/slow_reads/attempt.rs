@@ -285,6 +285,12 @@ impl Supervisor for Attempt {
         bytes as u64 <= self.progress.charged_bytes.get()
             || self.allows(|| self.grow(bytes, later_bytes))
     }
+
+    fn will_not_use(&self, bytes: usize) {
+        let lower =
+            |(end_bytes, later): (u64, u64)| (end_bytes.saturating_sub(bytes as u64), later);
+        self.progress.large_step.update(|step| step.map(lower));
+    }
 }
 
 impl Drop for Attempt {
