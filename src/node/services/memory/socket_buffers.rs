@@ -99,7 +99,11 @@ pub fn limit_input(node: &Node, client: &Client) {
     };
     let total_bytes = node.memory.budget.sockets.input_growth_bytes.fetch_add(growth, Relaxed);
     if total_bytes + growth > input_bytes_max(node) {
-        node.clients.all().iter().for_each(|client| fix_input_size(node, client));
+        fix_input_size(node, client);
+        // The system may cap a fixed size, so the other large buffers stay until they grow again.
+        let small =
+            node.clients.all().into_iter().filter(|it| it.input_growth_bytes.load(Relaxed) == 0);
+        small.for_each(|client| fix_input_size(node, &client));
     }
 }
 
