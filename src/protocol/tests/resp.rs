@@ -135,7 +135,7 @@ fn malformed_arrays_are_named_and_the_connection_closes() {
     let long = "1".repeat(32);
     for (input, expected) in [
         ("*x\r\n", Malformed::Count),
-        ("*1\n", Malformed::Count),
+        ("*0\r\n*1\n", Malformed::Count),
         ("*\r\n", Malformed::Count),
         ("*3000000000\r\n", Malformed::Count),
         ("*01\r\n", Malformed::Count),
