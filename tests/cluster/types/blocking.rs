@@ -108,6 +108,8 @@ fn disconnects(cluster: &Cluster, other: &mut Connection) {
             let mut client = open(cluster, 1, protocol);
             client.send(&(protocol.encode("BLPOP q 0") + &behind));
             wait_for_blocked(other, 1);
+            // A process that another test is just starting would keep a dropped socket open.
+            client.socket().shutdown(std::net::Shutdown::Both).expect("an open socket");
             drop(client);
             if behind.is_empty() {
                 wait_for_blocked(other, 0);
