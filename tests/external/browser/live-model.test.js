@@ -19,7 +19,7 @@ const up = (id, { state, faults, skew = 0, condition = 'up', ...report } = {}) =
     faults: { ...FAULTS, ...faults },
     state: {
       id, role: id === 1 ? 'leader' : 'follower', term: 3, leader: 1, voters: [1, 2, 3],
-      timer: null, followers: [], ...state,
+      timer: null, followers: [], entries: [], ...state,
     },
     ...report,
   },
