@@ -2,78 +2,103 @@
 # The runner of .ci/run and .ci/soak, which source it from the repository's root.
 source .ci/sections.sh
 
-# The script that runs each section by default, the section's name, and what it checks. The
-# section a-b is the function run_a_b of .ci/sections.sh.
-SECTIONS='run  lint-format        rustfmt
-run  lint-scripts       shellcheck, ruff, mypy, rubocop, eslint and tsc
-run  lint-clippy        clippy, for every package and with the mutants
-run  lint-docs          rustdoc
-run  lint-tidy          the rules of the repository, and the manual
-run  test-build         builds the tests
-run  test-cargo         cargo test
-run  test-threads       the tests of connections without fast paths
-run  test-pollers       the tests of connections with four polling threads
-run  test-tls           the main fault tests with TLS and a password
-run  external-tools     Prometheus, HAProxy, twemproxy, systemd and OpenSSL
-run  external-clients   Redis clients and job queues
-run  external-redis     the same results as Redis; import, export, DUMP and RESTORE
-run  external-failures  recipes, job queues and clients under failures
-run  external-scratch   the exercise scratch
-run  external-browser   the dashboard
-soak mutants            the simulator catches every mutant
-soak sim-faults         the simulator on SIM_SEEDS seeds (default 1500), starting at SIM_FIRST
-soak sim-bootstrap      as many seeds with lost disks
-soak sim-leases         as many seeds with lease reads
-soak sim-other          the other tests of the simulator, with larger bounds
-soak sim-coverage       the simulator reaches every rare branch
-soak abort              the simulator reports a failed assertion in a build whose panics abort
-soak wide-raft          the exhaustive search with larger bounds
-soak wide-storage       the storage tests with larger bounds
-soak wide-fuzz          the fuzzers with larger bounds
-soak entries            random commands and scripts on 100 seeds, under a cap on memory
-soak faults             each kill, pause and restart repeated many times
-soak threads            all real-process tests without fast paths
-soak slow               the real-process tests that wait long or overload the machine
-soak secure             the real-process fault tests with TLS and a password
-soak old-builds         builds every release (needs the git history)
-soak upgrade            rolling upgrades from every release, under load
-soak released           what the releases since 0.1.4 served, this build serves alike
-soak memory-small       random loads on servers of 128 and 256 MiB
-soak memory-large       random loads on servers of 2 GiB (needs 8 GiB)
-soak memory-ulimit      the tests of the memory plan under a resource limit
-soak root               network partitions, the StatefulSet and full file systems (needs root)
-soak runbooks           the commands of the manual, on hosts made of namespaces (needs root)
-soak deployment         the Docker commands of the manual (needs a Docker engine and Compose 2)
-soak course-exercises   the exercises, and their grader against every mutant of their functions
-soak course-scratch     the grader of scratch against every design and mistake
-soak package            installs the output of cargo package, and uses it in an empty directory
-soak redis-suite        the tests of Redis against a cluster, and our client suite against Redis
-soak redis-seeds        many seeds of the comparison with Redis
-soak jobs               BullMQ, Celery and Sidekiq run 10,000 jobs each while servers are killed
-soak clients            recipes, job queues and clients under every failure (needs micromamba)
-soak laptop-1           the README in a fresh copy, as an ordinary user on a busy host of 16 cores
-soak laptop-2           a second round
-soak laptop-3           a third round
-soak laptop-clients     the job queues and the recipes on such an unoptimized build
-soak macos              cargo check for macOS (needs micromamba, or rustup with network access)
-soak speed-servers      the limits on pauses, latencies and restarts
-soak speed-entries      the limits on the time of an entry
-soak speed-grader       the limit on the time of grading'
+# The script that runs each section by default, the section's name, its minutes, and what it checks.
+# The section a-b is the function run_a_b of .ci/sections.sh.
+SECTIONS='run  lint-format        1  rustfmt
+run  lint-scripts       2  shellcheck, ruff, mypy, rubocop, eslint and tsc
+run  lint-clippy        4  clippy, for every package and with the mutants
+run  lint-docs          1  rustdoc
+run  lint-tidy          5  the rules of the repository, and the manual
+run  test-build         5  builds the tests
+run  test-cargo        14  cargo test
+run  test-threads       1  the tests of connections without fast paths
+run  test-pollers       1  the tests of connections with four polling threads
+run  test-tls           1  the main fault tests with TLS and a password
+run  external-tools     1  Prometheus, HAProxy, twemproxy, systemd and OpenSSL
+run  external-clients   2  Redis clients and job queues
+run  external-redis     1  the same results as Redis; import, export, DUMP and RESTORE
+run  external-failures  3  recipes, job queues and clients under failures
+run  external-scratch   1  the exercise scratch
+run  external-browser   2  the dashboard
+soak mutants           11  the simulator catches every mutant
+soak sim-faults        15  the simulator on SIM_SEEDS seeds (default 1500), starting at SIM_FIRST
+soak sim-bootstrap      6  as many seeds with lost disks
+soak sim-leases         9  as many seeds with lease reads
+soak sim-other          2  the other tests of the simulator, with larger bounds
+soak sim-coverage      11  the simulator reaches every rare branch
+soak abort             17  the simulator reports a failed assertion in a build whose panics abort
+soak wide-raft          6  the exhaustive search with larger bounds
+soak wide-storage       1  the storage tests with larger bounds
+soak wide-fuzz         22  the fuzzers with larger bounds
+soak entries           24  random commands and scripts on 100 seeds, under a cap on memory
+soak faults             5  each kill, pause and restart repeated many times
+soak threads            9  all real-process tests without fast paths
+soak slow               6  the real-process tests that wait long or overload the machine
+soak secure             5  the real-process fault tests with TLS and a password
+soak old-builds        25  builds every release (needs the git history)
+soak upgrade            2  rolling upgrades from every release, under load
+soak released          10  what the releases since 0.1.4 served, this build serves alike
+soak memory-small      22  random loads on servers of 128 and 256 MiB
+soak memory-large      12  random loads on servers of 2 GiB (needs 8 GiB)
+soak memory-ulimit      7  the tests of the memory plan under a resource limit
+soak root               2  network partitions, the StatefulSet and full file systems (needs root)
+soak runbooks           2  the commands of the manual, on hosts made of namespaces (needs root)
+soak deployment        13  the Docker commands of the manual (needs a Docker engine and Compose 2)
+soak course-exercises  15  the exercises, and their grader against every mutant of their functions
+soak course-scratch    22  the grader of scratch against every design and mistake
+soak package           10  installs the output of cargo package, and uses it in an empty directory
+soak redis-suite       12  the tests of Redis against a cluster, and our client suite against Redis
+soak redis-seeds        1  many seeds of the comparison with Redis
+soak jobs               5  BullMQ, Celery and Sidekiq run 10,000 jobs each while servers are killed
+soak clients            9  recipes, job queues and clients under every failure (needs micromamba)
+soak laptop-tests      35  the README in a fresh copy, three times as a user on a busy host of 16 cores
+soak laptop-clients    11  the job queues and the recipes on such an unoptimized build
+soak macos              7  cargo check for macOS (needs micromamba, or rustup with network access)
+soak speed-servers      4  the limits on pauses, latencies and restarts
+soak speed-entries     12  the limits on the time of an entry
+soak speed-grader       5  the limit on the time of grading'
 
 logs=$target/ci
 
 usage() {
     cat <<TEXT
-usage: .ci/$1 [--failed] [NAME]...
+usage: .ci/$1 [--failed] [--changed] [NAME]...
 
 Runs the named sections, or else those marked "$1". A name such as lint selects all of lint-*.
 --failed selects the sections that this script has failed or not reached, and not passed since.
+--changed selects its sections that the changes since the last release touch.
 Only a failure in lint stops the later groups. The logs are in $logs.
 Needs an otherwise idle Debian or Ubuntu, Rust with rustfmt and clippy, and Node.js 20 or later
-with npm. It installs the rest.
+with npm. It installs the rest. The numbers are the usual minutes on two cores.
 
 $SECTIONS
 TEXT
+}
+
+# Whether the work tree differs from the last release in what a section checks. Without that
+# release in the history, everything counts as changed.
+has_changed() {
+    local paths release server=(src/{raft,server,storage,kv,protocol,node,transport,config,main.rs})
+    case $1 in
+        mutants | sim-* | abort) paths=("${server[@]}" src/{sim,lab/mutants} tests/{sim,lab}) ;;
+        wide-raft) paths=(src/raft tests/raft) ;;
+        wide-storage) paths=(src/storage tests/storage) ;;
+        wide-fuzz) paths=(src/{kv,protocol} tests/*_fuzz) ;;
+        entries | speed-entries) paths=(src/kv) ;;
+        memory-*) paths=(src/{kv,node,server,config,main.rs} tests/cluster/{memory,support}) ;;
+        faults | threads | slow | secure | root | speed-servers)
+            paths=("${server[@]}" src/cli tests/cluster) ;;
+        redis-*) paths=(src/{kv,protocol,node} tests/{clients,external/redis}) ;;
+        course-exercises) paths=(src/{raft,mini,lab} tests/{course,raft,core}) ;;
+        course-scratch | speed-grader) paths=(src/lab/course tests/course/scratch) ;;
+        deployment) paths=(README.md src/{cli,docs/operate} tests/external/docker) ;;
+        old-builds) paths=(tests/data/releases.txt) ;;
+        *) paths=(.) ;;
+    esac
+    read -r release _ < <(tail -n 1 tests/data/releases.txt)
+    # A changed dependency touches every section.
+    ! git diff --quiet "$release" -- "${paths[@]}" ||
+        git diff "$release" -- Cargo.lock | grep '^[+-]checksum' >/dev/null
 }
 
 # Prints the sections that the arguments select, in the order of the table.
@@ -81,7 +106,8 @@ select_sections() { # select_sections SCRIPT ARGUMENT...
     local owner name words=" ${*:2} "
     while read -r owner name _; do
         if [[ $# == 1 && $owner == "$1" || $words == *" $name "* || $words == *" ${name%%-*} "* ||
-            $words == *' --failed '* && -e $logs/$name.pending-$1 ]]; then
+            $words == *' --failed '* && -e $logs/$name.pending-$1 ]] ||
+            { [[ $words == *' --changed '* && $owner == "$1" ]] && has_changed "$name"; }; then
             echo "$name"
         fi
     done <<<"$SECTIONS"
@@ -105,7 +131,7 @@ main() { # main SCRIPT ARGUMENT...
     local name names start result table='' has_lint_failed=false
     local -A count=([passed]=0 [FAILED]=0 [skipped]=0)
     for name in "${@:2}"; do
-        case $name in -h | --help) usage "$1"; return ;; --failed) continue ;; esac
+        case $name in -h | --help) usage "$1"; return ;; --failed | --changed) continue ;; esac
         [[ -n $(select_sections "$1" "$name") ]] ||
             { echo "there is no section $name; see .ci/$1 --help" >&2; return 2; }
     done

@@ -321,12 +321,10 @@ run_clients() { external failures/run.py --whole; }
 
 laptop() {
     install_client_packages
-    LAPTOP_ROUNDS=1 tests/external/laptop/run "$1"
+    tests/external/laptop/run "$1"
 }
 
-run_laptop_1() { laptop tests; }
-run_laptop_2() { laptop tests; }
-run_laptop_3() { laptop tests; }
+run_laptop_tests() { laptop tests; }
 run_laptop_clients() { laptop clients; }
 
 run_macos() {
