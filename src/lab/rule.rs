@@ -81,6 +81,6 @@ rules! {
     PlaceBelongsToLastRequest EndedLeaseLeavesQueues LeaseEndsWithAllKeys LockTimeoutIsCommitted
     RenewalCountsFromItsEntry LeaseTimeStopsInOutage OutageEarnsGrace GraceIsBounded
     RestartKeepsWhatOthersNeed
-    PausedPipelineBorrows BorrowedMemoryCountsOnce ApplierWaitsForClients ApplierWaitsForSnapshot
+    PausedPipelineBorrows BorrowedMemoryCountsOnce OnlySpareMemoryIsBorrowed
     WaitersGetFreedMemory StopPassesOnReplies ReplacedStateIsTheSnapshot
 }
