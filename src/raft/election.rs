@@ -57,6 +57,7 @@ impl Raft {
         self.tick_vote_requests();
         // Vote requests wait for the candidate's own vote to be on disk, so the timer waits too.
         // If it ran, an fsync slower than the timeout would end every election before it began.
+        // Mutant: `candidate-clock-before-fsync`
         if matches!(self.role, Role::Candidate(_)) && !self.hard_state_is_durable() {
             return;
         }

@@ -258,10 +258,13 @@ impl Raft {
         let term = message.term();
         if term > self.current_term {
             match &message {
-                // These two carry the term of an election that may never be held.
+                // These two carry the term of an election that may never be held. A server that
+                // adopted it would depose its leader, which is what the pre-vote is to prevent.
+                // Mutant: `pre-vote-moves-term`
                 Message::PreVote(_) => {}
                 Message::PreVoteReply(reply) if reply.granted => {}
                 // ext::sticky_leader
+                // Mutant: `vote-while-leader-heard`
                 Message::RequestVote(_) if self.has_live_leader() => {
                     return self.ignore_candidate(from, term); // §6, ext::sticky_leader
                 }

@@ -43,6 +43,7 @@ impl Raft {
     pub(in crate::raft) fn throttle_ack(&self, match_index: Index) -> Index {
         let lag_bytes = self.log.bytes_between(self.last_applied, self.commit_index);
         if lag_bytes > self.apply_lag_bytes_max.max(self.options.backlog_bytes_max as u64) {
+            // Acknowledging too little only delays a commit. Too much could lose a committed entry.
             match_index.min(self.acked_index)
         } else {
             match_index

@@ -40,6 +40,7 @@ impl Raft {
     /// Reports that an inbound connection has closed. Only the newest one matters, because the end
     /// of an old connection can be noticed long after it was replaced.
     pub fn disconnected(&mut self, peer: ServerId, connection: ConnectionId) {
+        // Mutant: `late-close-counts`
         if self.connections.get(&peer) == Some(&Some(connection)) {
             self.connections.insert(peer, None);
             self.fail_over_if_leader(peer);
@@ -80,6 +81,7 @@ impl Raft {
             Role::Candidate(candidate) => candidate.requests.resend(peer),
             Role::PreCandidate(candidate) => candidate.requests.resend(peer),
             Role::Follower(follower) if follower.leader == Some(peer) => {
+                // The last acknowledgement may be lost, and the leader may be waiting for it.
                 self.acked_index = Index::ZERO;
             }
             Role::Follower(_) => {}

@@ -16,6 +16,7 @@ impl Raft {
         let Some(progress) = self.progress_mut(follower) else { return };
         let answers_probe = progress.is_probing() && rejected.next() == progress.next_index;
         if answers_probe && rejected == progress.match_index {
+            // This is safe, because a lower `match_index` can only delay a commit.
             progress.match_index = Index::ZERO;
             self.record(Event::LacksVouched { follower, last: rejected });
         }

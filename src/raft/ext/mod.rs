@@ -66,7 +66,9 @@ impl Raft {
         self.tick_commit_notice();
         self.tick_thrifty();
         self.tick_transfer(is_heartbeat);
+        // Mutant: `no-check-quorum`
         self.check_quorum();
+        // Mutant: `hung-disk-leads`
         self.check_disk_stall();
     }
 }

@@ -81,6 +81,7 @@ impl Raft {
     /// server a follower.
     pub(in crate::raft) fn handle_pre_vote_reply(&mut self, from: ServerId, reply: &PreVoteReply) {
         let Role::PreCandidate(candidate) = &mut self.role else { return };
+        // A pre-vote for another term is a delayed one. Its voter may have a leader by now.
         if reply.granted && reply.term == self.current_term.next() {
             candidate.requests.answered(from);
             candidate.granted.insert(from);
@@ -97,6 +98,7 @@ impl Raft {
     /// Starts the real election if a majority would vote for this server.
     fn count_pre_votes(&mut self) {
         let Role::PreCandidate(candidate) = &self.role else { return };
+        // Mutant: `no-pre-vote`
         if self.log.membership().has_majority(|server| candidate.granted.contains(&server)) {
             self.become_candidate(false);
         }

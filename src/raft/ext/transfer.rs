@@ -70,6 +70,8 @@ impl Raft {
         let Some(transfer) = &mut leader.transfer else { return };
         transfer.elapsed_ticks += 1;
         transfer.is_due |= is_heartbeat;
+        // The leader refuses all writes meanwhile, so a dead successor would stop the cluster.
+        // Mutant: `handover-never-ends`
         if transfer.elapsed_ticks > self.options.election_max_ticks {
             let successor = transfer.successor;
             leader.transfer = None;
@@ -80,6 +82,8 @@ impl Raft {
     pub(in crate::raft) fn has_timeout_now(&self, to: ServerId) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let Some(transfer) = &leader.transfer else { return false };
+        // A successor that lacks an entry could lose the election (§5.4.1), but would still have
+        // deposed this leader with its higher term.
         transfer.successor == to
             && transfer.is_due
             && leader.progress[&to].match_index == self.log.last_index()

@@ -24,6 +24,7 @@ impl Raft {
         // If that entry were dropped from memory, the log on disk would be left with a gap.
         // Mutant: `compact-beyond-disk`
         let mut target = before_tail.min(self.durable.index()).min(snapshot_index);
+        // Mutant: `no-log-behind-transfer`
         if let Role::Leader(leader) = &self.role {
             let needed = leader.progress.values().filter_map(|it| self.catch_up_index(it));
             target = needed.fold(target, Index::min);

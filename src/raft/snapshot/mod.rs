@@ -150,6 +150,8 @@ impl Raft {
     /// Makes a snapshot that is on disk the newest one, unless there is a newer one already.
     /// `log_bytes` is `Log::bytes_through` at its end.
     fn adopt_snapshot(&mut self, snapshot: SnapshotId, file_bytes: u64, log_bytes: u64) {
+        // This server's own snapshot can finish after the leader's was installed. The log may
+        // already be compacted beyond it, so going back to it would lose the entries in between.
         if snapshot.last.index <= self.snapshots.newest.last.index {
             return;
         }

@@ -110,6 +110,7 @@ impl Raft {
         let Mode::Snapshot(transfer) = &mut self.progress_mut(to)?.mode else { return None };
         transfer.sent(length_bytes);
         let SnapshotTransfer { snapshot, total_bytes, .. } = *transfer;
+        assert!(offset_bytes + length_bytes <= total_bytes, "a chunk lies within its snapshot");
         let data = Bytes::default();
         Some(InstallSnapshot { term, snapshot, total_bytes, offset_bytes, length_bytes, data })
     }
@@ -136,6 +137,7 @@ impl Raft {
         let Some(progress) = self.progress_mut(follower) else { return };
         progress.heard_ago_ticks = 0;
         let Mode::Snapshot(transfer) = &mut progress.mode else { return };
+        // Its offset is in another file. Resuming from there would skip chunks of this snapshot.
         if transfer.snapshot.last.index != reply.last_index {
             return;
         }
