@@ -21,7 +21,7 @@ Settings come from cluster.toml; data and logs are kept in data/N/.
   --teaching     give each step its own thread, and enable the FAULT command, which injects
                  partitions, pauses and slow disks
   --base-port P  use other ports; the data is kept
-  --release      fully optimized build, for benchmarks; the default build compiles faster
+  --release      optimized build, for benchmarks; the default build compiles faster
   --debug        build with debug assertions
   --mini         run the small server of src/mini instead; --mini --help lists its options
 
