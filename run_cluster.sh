@@ -83,6 +83,10 @@ build() {
     # For `raft-server -V`, which prints "unknown" without git.
     commit=$(git -C "$root" describe --always --dirty --exclude='*' 2>/dev/null) &&
         export RAFT_BUILD_COMMIT=$commit
+    # Whoever has edited the source will probably do so again.
+    if [[ $profile == dev && -n $(git -C "$root" status --porcelain -uno src 2>/dev/null) ]]; then
+        export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-1}
+    fi
     # bash handles a signal at once only while it waits for a background job. With -m the job has a
     # process group of its own, so that the compilers can be stopped with it.
     trap 'trap "" INT TERM HUP; kill -TERM -- "-$!" 2>/dev/null || true; wait; exit 0' INT TERM HUP
