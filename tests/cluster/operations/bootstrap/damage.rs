@@ -20,7 +20,11 @@ fn files(path: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
             found
                 .extend(files(&entry.path()).into_iter().map(|(it, bytes)| (name.join(it), bytes)));
         } else if entry.file_name() != "LOCK" {
-            found.insert(name, fs::read(entry.path()).expect("a readable file"));
+            match fs::read(entry.path()) {
+                // A running server has renamed a temporary file since the directory was listed.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                bytes => drop(found.insert(name, bytes.expect("a readable file"))),
+            }
         }
     }
     found
