@@ -5,7 +5,7 @@
 //! item     an opcode and its operands, or a type, a key and a value
 //! ```
 //!
-//! Some opcodes apply to the next key, such as its expiry time.
+//! Some opcodes apply to the next key, such as its expiry time. Other items may come in between.
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
@@ -40,6 +40,7 @@ pub(crate) struct Reader<R> {
     value_memory_bytes_max: usize,
     database: u64,
     key: Option<Vec<u8>>,
+    next: Attributes,
     has_ended: bool,
 }
 
@@ -62,8 +63,16 @@ impl<R: Read> Reader<R> {
         let version = digits.and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
         let version = version.ok_or(Error::NotRdb)?;
         let dialect = Dialect::of_version(version).ok_or(Error::Version(version))?;
-        let (database, key, has_ended) = (0, None, false);
-        Ok(Reader { input, version, dialect, value_memory_bytes_max, database, key, has_ended })
+        Ok(Reader {
+            input,
+            version,
+            dialect,
+            value_memory_bytes_max,
+            database: 0,
+            key: None,
+            next: Attributes::default(),
+            has_ended: false,
+        })
     }
 
     /// The number of bytes consumed.
@@ -78,10 +87,9 @@ impl<R: Read> Reader<R> {
 
     /// Returns `None` at the end. Only then has the checksum been verified.
     pub(crate) fn next_item(&mut self) -> Result<Option<Item>, Error> {
-        let mut attributes = Attributes::default();
         while !self.has_ended {
             self.input.allowance = Allowance::new(self.value_memory_bytes_max);
-            if let Some(item) = self.step(&mut attributes)? {
+            if let Some(item) = self.step()? {
                 return Ok(Some(item));
             }
         }
@@ -89,13 +97,17 @@ impl<R: Read> Reader<R> {
     }
 
     /// Reads one opcode or key.
-    fn step(&mut self, next: &mut Attributes) -> Result<Option<Item>, Error> {
-        let (input, database) = (&mut self.input, self.database);
+    fn step(&mut self) -> Result<Option<Item>, Error> {
+        let (input, next, database) = (&mut self.input, &mut self.next, self.database);
         let unsupported = |what| Ok(Some(Item::Unsupported { database, key: None, what }));
         match input.byte()? {
             opcode::END => self.end()?,
             opcode::SELECT_DATABASE => self.database = input.length()?,
-            opcode::EXPIRE_MS => next.expires_at_ms = Some(i64::from_le_bytes(input.array()?)),
+            opcode::EXPIRE_MS => {
+                // Redis loads a key with the time -1 as a key that does not expire.
+                next.expires_at_ms =
+                    Some(i64::from_le_bytes(input.array()?)).filter(|it| *it != -1);
+            }
             opcode::EXPIRE_SECONDS => {
                 next.expires_at_ms = Some(i64::from(i32::from_le_bytes(input.array()?)) * 1000);
             }
@@ -121,13 +133,13 @@ impl<R: Read> Reader<R> {
             }
             // It may be a new opcode, which no key follows.
             byte if byte > kind::LAST_KNOWN => return Err(Error::UnknownType(byte)),
-            kind => return self.key_and_value(kind, std::mem::take(next)),
+            kind => return self.key_and_value(kind),
         }
         Ok(None)
     }
 
-    fn key_and_value(&mut self, kind: u8, attributes: Attributes) -> Result<Option<Item>, Error> {
-        let Attributes { expires_at_ms, has_metadata } = attributes;
+    fn key_and_value(&mut self, kind: u8) -> Result<Option<Item>, Error> {
+        let Attributes { expires_at_ms, has_metadata } = std::mem::take(&mut self.next);
         let database = self.database;
         self.key = Some(self.input.string()?);
         let what = match decode::value(&mut self.input, kind, self.dialect) {
