@@ -305,3 +305,31 @@ fn a_lock_from_a_running_cluster_gets_a_deadline_or_the_report_warns() {
     send(&source, &["ACL SETUSER narrow on nopass ~* +@all -lease"]);
     fail(&cluster, &["import", &url, "--source-user", "narrow"], 12, "under a lease");
 }
+
+#[test]
+fn a_file_of_keydb_keeps_its_deadlines_and_lists_those_of_members() {
+    let cluster = Cluster::start(1);
+    let string = |text: &str| [&[text.len() as u8], text.as_bytes()].concat();
+    let field = |name, value| [&[0xfa], &string(name)[..], &string(value)].concat();
+    let expiring = |at_ms: i64, key: &str| {
+        let stamp = field("mvcc-tstamp", "1");
+        [&[0xfc], &at_ms.to_le_bytes()[..], &stamp, &[0], &string(key), &string("v")].concat()
+    };
+    let keys =
+        [expiring(4_000_000_000_123, "session"), expiring(1000, "lock"), expiring(-1, "kept")];
+    put(&cluster, "dump.rdb", rdb_file("REDIS0009", &keys.concat()));
+    assert_eq!(succeed(&cluster, &["import", "dump.rdb"])["expired"], 1);
+    let deadlines = ["session", "lock", "kept"].map(|it| format!("PEXPIRETIME {it}"));
+    assert_eq!(deadlines.map(|it| send(&cluster, &[&it])), [":4000000000123", ":-2", ":-1"]);
+
+    // The set is the last key of a batch.
+    let mut items: Vec<u8> = (0..499).flat_map(|it| expiring(-1, &it.to_string())).collect();
+    items.extend([&[2], &string("tags")[..], &[1], &string("new")].concat());
+    items
+        .extend([field("keydb-subexpire-key", "new"), field("keydb-subexpire-when", "5")].concat());
+    items.extend(field("search-index", "books"));
+    put(&cluster, "dump.rdb", rdb_file("REDIS0009", &items));
+    let arguments = ["import", "dump.rdb", "--merge"];
+    assert_eq!(listed(&cluster, &arguments, "not_copied"), json!([null, "tags"]));
+    assert_eq!(send(&cluster, &["SISMEMBER tags new"]), ":1");
+}

@@ -53,7 +53,7 @@ impl Claim {
         match present {
             Found::Key(it) => {
                 (self.value_hash, self.expires_at_ms) == (hash(&it.value), it.expires_at_ms)
-                    && !it.has_field_deadlines
+                    && !it.has_member_deadlines
             }
             // The target's clock may be ahead.
             Found::Absent => self

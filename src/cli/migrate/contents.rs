@@ -29,8 +29,8 @@ pub struct Contents {
     /// It was read from a Redis before 7.0, which reports a time to live instead of a deadline, and
     /// whose streams have no counters.
     pub is_before_7: bool,
-    /// It is a hash with a field that expires. Those deadlines are not read.
-    pub has_field_deadlines: bool,
+    /// It has a field or a member that expires. Those deadlines are not read.
+    pub has_member_deadlines: bool,
     /// The deadline is computed from the time that the key's lease has left.
     pub ends_with_lease: bool,
 }
@@ -51,8 +51,27 @@ impl Contents {
             value,
             expires_at_ms,
             is_before_7: false,
-            has_field_deadlines: false,
+            has_member_deadlines: false,
             ends_with_lease: false,
+        }
+    }
+
+    /// What the target cannot hold, although the rest of the key is copied.
+    pub fn shortcoming(&self) -> Option<&'static str> {
+        self.has_member_deadlines.then_some(match self.value {
+            Value::Hash(_) => "the deadlines of hash fields; the fields are copied",
+            _ => "the deadlines of members; the members are copied",
+        })
+    }
+
+    /// The number of elements. A string counts as one.
+    pub fn len(&self) -> usize {
+        match &self.value {
+            Value::String(_) => 1,
+            Value::List(items) | Value::Set(items) => items.len(),
+            Value::SortedSet(members) => members.len(),
+            Value::Hash(fields) => fields.len(),
+            Value::Stream(stream) => stream.entries.len(),
         }
     }
 
@@ -73,7 +92,7 @@ impl Contents {
             (Value::Stream(one), Value::Stream(other)) => stream_difference(one, other, is_exact),
             (one, other) => (one != other).then_some("value"),
         };
-        let in_deadlines = !has_same_deadline || copy.has_field_deadlines;
+        let in_deadlines = !has_same_deadline || copy.has_member_deadlines;
         in_value.or(in_deadlines.then_some("deadline"))
     }
 }

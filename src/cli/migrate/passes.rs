@@ -20,7 +20,6 @@ use crate::cli::exit::Failure;
 
 const PASSES_MAX: u32 = 4;
 
-const FIELD_DEADLINES: &str = "the deadlines of hash fields; the fields are copied";
 const CHANGED_IN_TARGET: &str = "another client has changed it during this run";
 const EVICTED: &str = "keys were evicted during this run: raise maxmemory, and run again";
 const STILL_WRITTEN: &str = "the source was written to during the last comparison: stop the \
@@ -214,8 +213,7 @@ impl Migration<'_> {
                 Some(what) => format!("{target} has this key with other contents ({what})"),
                 None => {
                     *claim = Some(Claim::new(present, is_created));
-                    let shortcoming = wanted.has_field_deadlines.then_some(FIELD_DEADLINES);
-                    return Outcome::Equal(wanted.value.type_name(), shortcoming);
+                    return Outcome::Equal(wanted.value.type_name(), wanted.shortcoming());
                 }
             },
         };

@@ -32,7 +32,8 @@ impl Progress {
         *keys += batch.keys.len();
         if self.shown_at.elapsed() >= PROGRESS_EVERY {
             self.shown_at = Instant::now();
-            output::note(&format!("database {database}: {verb}, {keys} of about {expected} keys"));
+            let total = if expected > 0 { format!(" of about {expected}") } else { String::new() };
+            output::note(&format!("database {database}: {verb}, {keys}{total} keys"));
         }
     }
 

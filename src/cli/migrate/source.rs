@@ -30,7 +30,7 @@ pub type ReadKeys<'a> = &'a mut dyn FnMut(&[Key]) -> Result<Vec<Found>, Failure>
 /// Some keys of one database.
 pub struct Batch<'a> {
     pub database: u64,
-    /// About how many keys the database has.
+    /// About how many keys the database has. A server that has not counted them says 0.
     pub keys_expected: u64,
     pub keys: &'a [Key],
     /// They are from a file, which keeps a key after its deadline.

@@ -118,13 +118,16 @@ def fill(client):
 def start_proxy(port, action, before=b"\r\nSCAN\r\n$1\r\n0\r\n"):
     """Calls `action` before it forwards a request with these bytes, and returns its port.
 
-    A scan of the source starts a pass, and a scan of the target ends it.
+    A scan of the source starts a pass, and a scan of the target ends it. Only database 0 counts.
     """
     listener = socket.create_server(("127.0.0.1", 0))
 
     def forward(source, sink):
+        database = b"0"
         while data := source.recv(65536):
-            if before in data:
+            if selected := re.search(rb"SELECT\r\n\$\d+\r\n(\d\d?)\r\n", data):
+                database = selected[1]
+            if before in data and database == b"0":
                 action()
             sink.sendall(data)
 

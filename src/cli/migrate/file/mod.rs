@@ -6,8 +6,10 @@
 //! | `reader` | the keys of a file in either format |
 //! | `objects`, `json` | JSON text, and the format of one key in it |
 //! | `append_only` | when Redis' append-only data can be imported |
+//! | `auxiliary` | which auxiliary fields of an RDB file hold data |
 
 mod append_only;
+mod auxiliary;
 mod json;
 mod objects;
 mod reader;

@@ -1,6 +1,6 @@
 //! A file as a source. All of it is checked when it is opened, so a damaged file writes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal};
 use std::ops::Range;
 use std::os::unix::fs::FileTypeExt;
@@ -10,6 +10,7 @@ use crate::config::is_standard_stream;
 use crate::kv::rdb::{Item, Record, Value};
 
 use super::append_only::{self, HAS_COMMANDS, LACKS_MANIFEST};
+use super::auxiliary::Meaning;
 use super::reader::Reader;
 use super::{Format, records};
 use crate::cli::backup::file_kind::FileKind;
@@ -35,6 +36,10 @@ const UNKNOWN_FORMAT: &str = "it is not an RDB file, JSON lines or a backup; con
 /// The years 2001 to 9999. Other numbers are in another unit, or are a time to live, or the -1 with
 /// which Redis reports that a key does not expire.
 const PLAUSIBLE_DEADLINES_MS: Range<i64> = 1_000_000_000_000..253_402_300_800_000;
+
+/// How many unknown auxiliary fields a warning names, and how much of each name.
+const UNKNOWN_FIELDS_MAX: usize = 20;
+const FIELD_NAME_BYTES_MAX: usize = 100;
 
 pub struct FileSource {
     stored: Stored,
@@ -140,8 +145,7 @@ struct Pending {
 }
 
 impl Pending {
-    /// Returns whether it is full.
-    fn push(&mut self, database: u64, key: Key, found: Found) -> bool {
+    fn push(&mut self, database: u64, key: Key, found: Found) {
         self.keys += 1;
         self.value_bytes += key.len();
         if let Found::Key(contents) = &found {
@@ -150,7 +154,14 @@ impl Pending {
         let (keys, all_found) = self.by_database.entry(database).or_default();
         keys.push(key);
         all_found.push(found);
+    }
+
+    fn is_full(&self) -> bool {
         self.keys == BATCH_KEYS || self.value_bytes >= BATCH_VALUE_BYTES
+    }
+
+    fn last_mut(&mut self, database: u64) -> Option<&mut Found> {
+        self.by_database.get_mut(&database)?.1.last_mut()
     }
 }
 
@@ -170,6 +181,8 @@ impl Source for FileSource {
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
         let (mut caveats, mut pending) = (Caveats::default(), Pending::default());
         let is_json = matches!(self.stored, Stored::File(_, Format::Json));
+        // The database of the previous key, if that key is within the scope.
+        let mut previous = None;
         let has_more = self.for_each(|item| {
             let (database, key, found) = match item {
                 Item::Record(Record { database, key, expires_at_ms: Some(at_ms), .. })
@@ -191,10 +204,26 @@ impl Source for FileSource {
                     caveats.unread.push(Remark::new(&format!("{what} is not supported")));
                     return Ok(());
                 }
-                Item::Aux { .. } => return Ok(()),
+                Item::Aux { name, .. } => {
+                    match (Meaning::of(&name), previous.and_then(|it| pending.last_mut(it))) {
+                        (Meaning::MemberDeadline, Some(Found::Key(contents))) => {
+                            contents.has_member_deadlines = true;
+                        }
+                        (Meaning::Unsupported(what), _) => {
+                            caveats.unread.push(Remark::new(&format!("{what} is not supported")));
+                        }
+                        _ => {}
+                    }
+                    return Ok(());
+                }
             };
-            if scope.contains(database, &key) && pending.push(database, key, found) {
+            // A batch waits for the next key, because auxiliary fields may still add to its last.
+            if pending.is_full() {
                 self.visit_all(std::mem::take(&mut pending), visit)?;
+            }
+            previous = scope.contains(database, &key).then_some(database);
+            if previous.is_some() {
+                pending.push(database, key, found);
             }
             Ok(())
         })?;
@@ -237,7 +266,7 @@ fn check_contents(
 ) -> Result<(BTreeMap<u64, u64>, Option<i64>), Failure> {
     let (mut reader, mut databases) = (Reader::new(file, format)?, BTreeMap::new());
     let (mut keys, mut is_append_only, mut far_deadlines) = (KeySet::default(), false, 0u64);
-    let mut saved_unix_s = None;
+    let (mut saved_unix_s, mut unknown_fields) = (None, BTreeSet::new());
     while let Some(item) = reader.next_item()? {
         let (database, key) = match item {
             Item::Record(Record { database, key, expires_at_ms, .. }) => {
@@ -257,6 +286,13 @@ fn check_contents(
                 saved_unix_s = String::from_utf8_lossy(&value).parse().ok();
                 continue;
             }
+            Item::Aux { mut name, .. } if Meaning::of(&name) == Meaning::Unknown => {
+                name.truncate(FIELD_NAME_BYTES_MAX);
+                if unknown_fields.len() < UNKNOWN_FIELDS_MAX {
+                    unknown_fields.insert(name);
+                }
+                continue;
+            }
             Item::Unsupported { .. } | Item::Aux { .. } => continue,
         };
         *databases.entry(database).or_default() += 1;
@@ -267,6 +303,9 @@ fn check_contents(
     }
     if is_append_only && reader.has_more()? {
         return Err(append_only::refusal(file.name(), HAS_COMMANDS));
+    }
+    for name in unknown_fields {
+        output::warn(&format!("the auxiliary field \"{}\" is not copied", name.escape_ascii()));
     }
     // A server accepts such deadlines, so an export can have them.
     if format == Format::Json && far_deadlines > 0 {

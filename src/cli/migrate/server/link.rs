@@ -16,6 +16,9 @@ use crate::cli::migrate::source::BATCH_KEYS;
 /// For each read and write.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Redis counts its databases in an `int`, so it cannot have one with this number.
+const IMPOSSIBLE_DATABASE: u64 = i32::MAX as u64;
+
 /// Encoded commands.
 #[derive(Default)]
 pub struct Pipeline {
@@ -75,6 +78,8 @@ pub struct Features {
     pub is_before_7: bool,
     /// Hash fields can expire, as from Redis 7.4 on.
     pub has_field_deadlines: bool,
+    /// Members and fields can expire, as in KeyDB.
+    pub has_member_deadlines: bool,
 }
 
 pub struct Link {
@@ -82,6 +87,8 @@ pub struct Link {
     pub address: String,
     pub features: Features,
     database: u64,
+    /// The server accepts SELECT, but has only one set of keys, which counts as database 0.
+    ignores_select: bool,
     /// If set, the memory that further replies may take in total.
     pub reply_bytes_left: Option<usize>,
     /// How many keys to read at once, judging by the size of the last ones.
@@ -115,6 +122,7 @@ impl Link {
             address,
             features,
             database: 0,
+            ignores_select: false,
             reply_bytes_left: None,
             batch_keys: BATCH_KEYS,
         }
@@ -127,9 +135,24 @@ impl Link {
             let reply = self.call(&[name])?;
             Ok(reply.error().is_some_and(|error| error.contains("wrong number of arguments")))
         };
-        let (is_before_7, has_field_deadlines) = (!knows(b"PEXPIRETIME")?, knows(b"HPEXPIRETIME")?);
-        self.features = Features { is_before_7, has_field_deadlines };
+        self.features = Features {
+            is_before_7: !knows(b"PEXPIRETIME")?,
+            has_field_deadlines: knows(b"HPEXPIRETIME")?,
+            has_member_deadlines: knows(b"EXPIREMEMBER")?,
+        };
         Ok(())
+    }
+
+    /// Finds out whether the server ignores SELECT, as Kvrocks does. Its keys would otherwise
+    /// appear in every database.
+    pub fn detect_ignored_select(&mut self) -> Result<bool, Interruption> {
+        // A proxy may accept any SELECT, and fail the next command instead.
+        self.ignores_select = self.try_select(IMPOSSIBLE_DATABASE)?.is_none()
+            && self.call(&[b"DBSIZE"])?.error().is_none();
+        if self.ignores_select {
+            self.database = 0;
+        }
+        Ok(self.ignores_select)
     }
 
     /// One reply for each command. All are sent first, so either they or their replies must be
@@ -176,6 +199,9 @@ impl Link {
 
     /// Returns the server's error, if any. A server without SELECT can be used in database 0.
     pub fn try_select(&mut self, database: u64) -> Result<Option<String>, Interruption> {
+        if self.ignores_select && database != 0 {
+            return Ok(Some("ERR the server has only one database".to_owned()));
+        }
         if self.database != database {
             let reply = self.call(&[b"SELECT", database.to_string().as_bytes()])?;
             if let Some(error) = reply.error() {
@@ -230,6 +256,14 @@ pub fn code(error: &str) -> &str {
 /// The items of an array.
 pub fn items(reply: Received) -> Vec<Received> {
     if let Received::Array(items) = reply { items } else { Vec::new() }
+}
+
+/// The cursor and the strings of a reply to SCAN or one of its variants.
+pub fn page(reply: Received) -> Option<(Vec<u8>, Vec<Vec<u8>>)> {
+    let [cursor, found @ Received::Array(_)] = <[_; 2]>::try_from(items(reply)).ok()? else {
+        return None;
+    };
+    Some((strings(cursor).pop()?, strings(found)))
 }
 
 /// Like [`Received::into_strings`], with integers as text.

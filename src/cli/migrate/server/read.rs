@@ -3,13 +3,15 @@
 use crate::cli::client::resp::Received;
 use crate::kv::rdb::Value;
 
-use super::link::{Interruption, Link, Pipeline, items, pairs, parse};
+use super::link::{Features, Interruption, Link, Pipeline, items, page, pairs, parse, strings};
 use super::stream::{self, Unread};
 use crate::cli::migrate::contents::{Contents, Found, Key};
 use crate::cli::migrate::source::{BATCH_KEYS, BATCH_VALUE_BYTES};
 
 /// A collection up to this length is read with one command, and a longer one in parts of it.
 const PART_ELEMENTS: i64 = 1000;
+
+const MALFORMED: &str = "the reply is malformed";
 
 /// The commands for one data type.
 struct Type {
@@ -59,7 +61,7 @@ impl Described<'_> {
         if !strings.is_empty() {
             match (kind.value)(strings) {
                 Some(value) => self.set(link, value),
-                None => *self.found = Found::Unreadable("the reply is malformed".to_owned()),
+                None => *self.found = Found::Unreadable(MALFORMED.to_owned()),
             }
         }
     }
@@ -103,34 +105,38 @@ pub fn keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
 /// Reads the keys in three round trips, and more for streams and large collections.
 fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
     let mut all: Vec<Found> = keys.iter().map(|_| Found::Absent).collect();
-    let (mut lengths, mut present) = (Pipeline::default(), Vec::new());
-    for ((key, found), described) in keys.iter().zip(&mut all).zip(describe(link, keys)?) {
+    let (mut lengths, mut present) = (Vec::new(), Vec::new());
+    let descriptions = keys.iter().zip(&mut all).zip(describe(link, keys)?);
+    for (position, ((key, found), described)) in descriptions.enumerate() {
         match described {
             Ok(None) => {}
             Ok(Some((name, expires_at_ms))) => match TYPES.iter().find(|it| it.name == name) {
-                Some(kind) => {
-                    lengths.push(&[kind.length, key]);
-                    present.push((kind, Described { key, expires_at_ms, found }));
-                }
-                None if name == "stream" => {
-                    Described { key, expires_at_ms, found }.fill_stream(link)?
-                }
-                None => {
+                None if name != "stream" => {
                     let name = name.escape_default();
                     *found = Found::Unreadable(format!("type {name} is not supported"));
+                }
+                kind => {
+                    let command = kind.map_or(&b"XLEN"[..], |it| it.length);
+                    lengths.push(Length { position, command, elements: 0 });
+                    present.push((kind, Described { key, expires_at_ms, found }));
                 }
             },
             Err(error) => *found = Found::Unreadable(error),
         }
     }
+    let lengths = measure(link, keys, &lengths)?;
     let (mut reads, mut small) = (Pipeline::default(), Vec::new());
-    for ((kind, described), length) in present.into_iter().zip(link.exchange(&lengths)?) {
-        if matches!(length, Received::Integer(length) if length > PART_ELEMENTS) {
-            let reply = in_parts(link, described.key, kind)?;
-            described.fill(link, kind, reply);
-        } else {
-            reads.push(&[&[kind.read[0], described.key], &kind.read[1..]].concat());
-            small.push((kind, described));
+    for ((kind, described), length) in present.into_iter().zip(&lengths) {
+        match kind {
+            None => described.fill_stream(link)?,
+            Some(kind) if length.elements > PART_ELEMENTS => {
+                let reply = in_parts(link, described.key, kind)?;
+                described.fill(link, kind, reply);
+            }
+            Some(kind) => {
+                reads.push(&[&[kind.read[0], described.key], &kind.read[1..]].concat());
+                small.push((kind, described));
+            }
         }
     }
     for ((kind, described), mut reply) in small.into_iter().zip(link.exchange(&reads)?) {
@@ -139,15 +145,54 @@ fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
         }
         described.fill(link, kind, reply);
     }
-    if link.features.has_field_deadlines {
-        find_field_deadlines(link, keys, &mut all)?;
-    }
+    check_lengths(link, keys, lengths, &mut all)?;
+    find_member_deadlines(link, keys, &mut all)?;
     Ok(all)
+}
+
+/// How many elements the server claims for the key at `position`, and the command that says so.
+struct Length {
+    position: usize,
+    command: &'static [u8],
+    elements: i64,
+}
+
+/// Requests these lengths again. An error counts as no elements.
+fn measure(link: &mut Link, keys: &[Key], lengths: &[Length]) -> Result<Vec<Length>, Interruption> {
+    let mut pipeline = Pipeline::default();
+    lengths.iter().for_each(|it| pipeline.push(&[it.command, &keys[it.position]]));
+    let measured = lengths.iter().zip(link.exchange(&pipeline)?).map(|(length, reply)| {
+        let elements = if let Received::Integer(elements) = reply { elements } else { 0 };
+        Length { elements, ..*length }
+    });
+    Ok(measured.collect())
+}
+
+/// Marks the keys of which the server has returned fewer elements than it claims. A key that was
+/// changed while it was read usually has another length afterwards, and the next pass corrects it.
+fn check_lengths(
+    link: &mut Link,
+    keys: &[Key],
+    mut lengths: Vec<Length>,
+    all: &mut [Found],
+) -> Result<(), Interruption> {
+    lengths.retain(|it| match &all[it.position] {
+        Found::Absent => it.elements > 0,
+        Found::Key(contents) => it.elements > contents.len() as i64,
+        Found::Unreadable(_) => false,
+    });
+    for (before, after) in lengths.iter().zip(measure(link, keys, &lengths)?) {
+        if before.elements == after.elements {
+            let why = "the server returns less of it than it holds, or it keeps changing";
+            all[before.position] = Found::Unreadable(why.to_owned());
+        }
+    }
+    Ok(())
 }
 
 /// The reply to TIME, in Unix milliseconds.
 pub fn time_ms(reply: Received) -> Option<i64> {
-    let time = reply.into_strings();
+    let time = strings(reply);
     let part = |at: usize| time.get(at).and_then(|it| parse::<i64>(it));
     Some(part(0)?.saturating_mul(1000).saturating_add(part(1)? / 1000))
 }
@@ -158,7 +203,8 @@ type Description = Result<Option<(String, Option<i64>)>, String>;
 fn describe(link: &mut Link, keys: &[Key]) -> Result<Vec<Description>, Interruption> {
     let (mut origin_ms, mut command) = (0, &b"PEXPIRETIME"[..]);
     if link.features.is_before_7 {
-        origin_ms = time_ms(link.require(&[b"TIME"])?).unwrap_or(0);
+        let time = link.require(&[b"TIME"])?;
+        origin_ms = time_ms(time).ok_or_else(|| link.refusal("TIME", MALFORMED))?;
         command = b"PTTL";
     }
     let mut pipeline = Pipeline::default();
@@ -191,15 +237,18 @@ fn in_parts(link: &mut Link, key: &[u8], kind: &Type) -> Result<Received, Interr
             Some(error) if error.starts_with("TOOBIG") && count > 1 => count /= 2,
             Some(_) => return Ok(reply),
             None => {
-                let mut part = reply.into_strings().into_iter();
-                let is_last = match kind.scan {
-                    Some(_) => {
-                        cursor = part.next().unwrap_or_else(|| b"0".to_vec());
-                        cursor == b"0"
-                    }
-                    None => (part.len() as i64) < count,
+                let (part, is_last) = if kind.scan.is_some() {
+                    let Some((next, part)) = page(reply) else {
+                        return Ok(Received::Error(MALFORMED.to_owned()));
+                    };
+                    cursor = next;
+                    (part, cursor == b"0")
+                } else {
+                    let part = reply.into_strings();
+                    let is_last = (part.len() as i64) < count;
+                    (part, is_last)
                 };
-                all.extend(part.map(Received::Bulk));
+                all.extend(part.into_iter().map(Received::Bulk));
                 if is_last {
                     return Ok(Received::Array(all));
                 }
@@ -208,30 +257,44 @@ fn in_parts(link: &mut Link, key: &[u8], kind: &Type) -> Result<Received, Interr
     }
 }
 
-/// Marks the hashes that have a field with a deadline. Redis buffers replies without limit, so the
-/// pipeline may be long.
-fn find_field_deadlines(
+/// Marks the keys that have a field or a member with a deadline. Redis buffers replies without
+/// limit, so the pipeline may be long.
+fn find_member_deadlines(
     link: &mut Link,
     keys: &[Key],
     all: &mut [Found],
 ) -> Result<(), Interruption> {
+    let Features { has_field_deadlines, has_member_deadlines, .. } = link.features;
     let (mut pipeline, mut positions) = (Pipeline::default(), Vec::new());
     for (position, (key, found)) in keys.iter().zip(&*all).enumerate() {
-        let Found::Key(Contents { value: Value::Hash(fields), .. }) = found else { continue };
-        for part in fields.chunks(PART_ELEMENTS as usize) {
-            let count = part.len().to_string();
-            let mut words = vec![&b"HPEXPIRETIME"[..], key, b"FIELDS", count.as_bytes()];
-            words.extend(part.iter().map(|(field, _)| &field[..]));
-            pipeline.push(&words);
+        let Found::Key(Contents { value, .. }) = found else { continue };
+        let mut push = |words: &[&[u8]]| {
+            pipeline.push(words);
             positions.push(position);
+        };
+        match value {
+            Value::Hash(fields) if has_field_deadlines => {
+                for part in fields.chunks(PART_ELEMENTS as usize) {
+                    let count = part.len().to_string();
+                    let mut words = vec![&b"HPEXPIRETIME"[..], key, b"FIELDS", count.as_bytes()];
+                    words.extend(part.iter().map(|(field, _)| &field[..]));
+                    push(&words);
+                }
+            }
+            _ if !has_member_deadlines => {}
+            Value::Hash(fields) => fields.iter().for_each(|it| push(&[b"PTTL", key, &it.0])),
+            Value::SortedSet(all) => all.iter().for_each(|it| push(&[b"PTTL", key, &it.0])),
+            Value::Set(members) => members.iter().for_each(|it| push(&[b"PTTL", key, it])),
+            _ => {}
         }
     }
+    let is_deadline = |it: &Received| matches!(it, Received::Integer(0..));
     for (position, reply) in positions.into_iter().zip(link.exchange(&pipeline)?) {
         if let Some(error) = reply.error() {
             all[position] = Found::Unreadable(error.to_owned());
         } else if let Found::Key(contents) = &mut all[position] {
-            let is_deadline = |it: &Received| matches!(it, Received::Integer(0..));
-            contents.has_field_deadlines |= items(reply).iter().any(is_deadline);
+            contents.has_member_deadlines |=
+                is_deadline(&reply) || items(reply).iter().any(is_deadline);
         }
     }
     Ok(())

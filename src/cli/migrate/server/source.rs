@@ -11,6 +11,7 @@ use crate::cli::migrate::contents::Key;
 use crate::cli::migrate::report::{Remark, Report};
 use crate::cli::migrate::scope::Scope;
 use crate::cli::migrate::source::{Batch, Caveats, Source, Visit, batches};
+use crate::cli::output;
 
 pub struct ServerSource {
     link: Link,
@@ -44,6 +45,12 @@ impl ServerSource {
         }
         if let Sharding::Shard(slots) = &sharding {
             report.not_copied.extend(scope.limit_to_shard(slots, "import"))?;
+        }
+        if scope.database.is_none() && link.detect_ignored_select()? {
+            output::warn(&format!(
+                "{} ignores SELECT, so its keys go to database 0; --database chooses another",
+                link.address
+            ));
         }
         let leases = leases::detect(&mut link, &info, report)?;
         Ok(ServerSource { link, sharding, leases })
@@ -93,7 +100,7 @@ impl Source for ServerSource {
 
     fn has_gained(&mut self, database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {
         if self.link.try_select(database)?.is_some() {
-            // The scan has found this database missing or empty.
+            // The scan has found this database missing.
             return Ok(vec![false; keys.len()]);
         }
         let mut pipeline = Pipeline::default();

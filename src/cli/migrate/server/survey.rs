@@ -2,13 +2,16 @@
 //!
 //! Its user may not be allowed to ask. Each question therefore has a fallback, and what cannot be
 //! found out becomes a *doubt*: a remark that keeps the migration from counting as verified.
+//!
+//! Only SCAN decides which keys there are. Servers that keep their keys on disk count them late or
+//! not at all, so DBSIZE and INFO can only show that a scan has missed some.
 
 use std::collections::BTreeMap;
 
 use crate::cli::client::resp::Received;
 use crate::config::limits::DATABASES;
 
-use super::link::{Interruption, Link, code, pairs, strings};
+use super::link::{Interruption, Link, code, page, pairs, strings};
 use crate::cli::migrate::contents::Key;
 use crate::cli::migrate::report::Remark;
 use crate::cli::migrate::scope::{Scope, Slots};
@@ -102,12 +105,21 @@ impl Info {
         self.fields.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok())
     }
 
+    /// Whether it counts any key. If it does not, it may also omit databases that have keys.
+    fn has_counted_keys(&self) -> bool {
+        let has_keys = |database| self.database_field(database, "keys=") > 0;
+        self.has_keyspace && self.databases().any(has_keys)
+    }
+
+    fn database_field(&self, database: u64, name: &str) -> u64 {
+        let mut fields = self.get(&format!("db{database}")).unwrap_or_default().split(',');
+        fields.find_map(|it| it.strip_prefix(name)?.parse().ok()).unwrap_or(0)
+    }
+
     /// How many keys DBSIZE may count that SCAN rightly omits: a replica keeps an expired key until
     /// its primary deletes it.
     fn expired_keys_max(&self, database: u64) -> u64 {
-        let fields = self.get(&format!("db{database}")).filter(|_| self.is_replica());
-        let mut fields = fields.unwrap_or_default().split(',');
-        fields.find_map(|it| it.strip_prefix("expires=")?.parse().ok()).unwrap_or(0)
+        if self.is_replica() { self.database_field(database, "expires=") } else { 0 }
     }
 }
 
@@ -151,25 +163,25 @@ impl Sharding {
 pub const MOVING_SLOTS: &str =
     "hash slots are moving between the shards: run again when the resharding has ended";
 
+const MAY_IGNORE_SELECT: &str = "the databases that INFO does not list, and that look like \
+    database 0: the server may ignore SELECT, so choose one database with --database";
+
 /// Whether an error from SELECT means that there is no such database.
 pub fn is_missing_database(error: &str) -> bool {
     error.contains("out of range") || error.contains("cluster mode")
 }
 
-/// The databases within the scope that have keys, each with its number of keys.
+/// The databases within the scope, each with the number of keys that the server claims for it.
 pub fn databases(
     link: &mut Link,
     info: &Info,
     scope: &Scope,
     caveats: &mut Caveats,
 ) -> Result<Vec<(u64, u64)>, Interruption> {
+    let probed = if info.has_counted_keys() { DATABASES as u64 } else { PROBED_DATABASES_MAX + 1 };
     let numbers: Vec<u64> = match scope.database {
         Some(only) => vec![only],
-        None if info.has_keyspace => {
-            let high = info.databases().filter(|number| *number >= DATABASES as u64);
-            (0..DATABASES as u64).chain(high).collect()
-        }
-        None => (0..=PROBED_DATABASES_MAX).collect(),
+        None => (0..probed).chain(info.databases().filter(|number| *number >= probed)).collect(),
     };
     let mut databases = Vec::new();
     for number in numbers {
@@ -177,7 +189,14 @@ pub fn databases(
             None if number == PROBED_DATABASES_MAX && !info.has_keyspace => {
                 caveats.doubt(&format!("the databases from {number} on: INFO is refused"));
             }
-            None => databases.extend(Some((number, size(link)?)).filter(|(_, keys)| *keys > 0)),
+            None => match size(link)? {
+                keys if databases.first() == Some(&(0, keys))
+                    && is_unlisted(link, number, keys)? =>
+                {
+                    caveats.doubt(MAY_IGNORE_SELECT)
+                }
+                keys => databases.push((number, keys)),
+            },
             Some(error)
                 if scope.database.is_some() || !["ERR", "NOPERM"].contains(&code(&error)) =>
             {
@@ -188,7 +207,9 @@ pub fn databases(
                     .unread
                     .push(Remark::on_database(number, &format!("SELECT is refused: {error}")));
             }
-            Some(_) if info.has_keyspace => {}
+            Some(_)
+                if info.has_counted_keys() || info.has_keyspace && number < DATABASES as u64 => {}
+            Some(_) if info.has_keyspace => break,
             Some(error) if is_missing_database(&error) => break,
             Some(_) => {
                 caveats.doubt(&format!(
@@ -201,6 +222,15 @@ pub fn databases(
         }
     }
     Ok(databases)
+}
+
+/// Whether INFO lists database 0, but not this one, although DBSIZE counts `keys` in it.
+fn is_unlisted(link: &mut Link, database: u64, keys: u64) -> Result<bool, Interruption> {
+    if keys == 0 {
+        return Ok(false);
+    }
+    let listed = Vec::from_iter(Info::read(link)?.databases());
+    Ok(listed.contains(&0) && !listed.contains(&database) && size(link)? > 0)
 }
 
 fn size(link: &mut Link) -> Result<u64, Interruption> {
@@ -230,8 +260,9 @@ impl<'a> Scan<'a> {
         link.select(self.database)?;
         let count = BATCH_KEYS.to_string();
         let reply = link.require(&[b"SCAN", &cursor, b"COUNT", count.as_bytes()])?;
-        let mut page = reply.into_strings().into_iter();
-        self.cursor = page.next().filter(|cursor| cursor != b"0");
+        let (cursor, page) =
+            page(reply).ok_or_else(|| link.refusal("SCAN", "its reply is malformed"))?;
+        self.cursor = Some(cursor).filter(|cursor| cursor != b"0");
         let mut keys = Vec::new();
         for key in page {
             if self.listed.put(self.database, &key, [])? && self.scope.contains(self.database, &key)

@@ -66,6 +66,9 @@ impl Target {
                 return Err(Failure::new(FAILED, format!("{}: cannot check {why}", link.address)));
             }
         }
+        if scope.database.is_none() {
+            link.detect_ignored_select()?;
+        }
         let writer = Writer::new(sharding != Sharding::Standalone);
         let evicted_keys = info.number("evicted_keys");
         Ok(Target { connection: Connection::Redis(link), writer, evicted_keys })
