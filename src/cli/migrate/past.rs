@@ -71,7 +71,8 @@ impl PastSource {
         let _watch = MemoryWatch::beside_server()?;
         let PastArguments { until, assume_committed } = *arguments;
         let cluster = file.map_or("", |file| &file.cluster.id);
-        let request = Request { path, until, assume_committed, cluster, is_replacing: false };
+        let request =
+            Request { path, until, assume_committed, cluster, is_replacing: false, options: "" };
         let source = restore::read(request, &|_| Ok(()))?;
         let (cluster, position) = (&source.header.cluster_id, source.position());
         let summary = format!("cluster {cluster} had {} keys at {position}", source.header.keys);

@@ -20,7 +20,7 @@ const SEVERAL_CLUSTERS: &str = "the directory has the logs of several clusters. 
 
 const SEVERAL_HISTORIES: &str = "the directory has the logs of several clusters, for example from \
     before and after a restore. If another host has been restored, run the command that it has \
-    printed. Otherwise choose one of the commands below, for all hosts";
+    printed. Otherwise choose one of the commands below. Run it on all hosts, unless it has --alone";
 
 const OTHER_CLUSTER: &str = "the directory has nothing of the cluster in cluster.toml. Check the \
     path. To replace this cluster's data with another's, name the backup instead of the directory";
@@ -75,9 +75,8 @@ fn command(catalog: &Catalog, at: usize, last: EntryId, request: Request) -> Str
         && choose(catalog, Some(Point::Entry(last.index, Some(last.term)))).is_ok();
     let base = history.bases.iter().rfind(|base| base.position.index() <= last.index);
     let path = base.filter(|_| !is_clear).map_or(request.path, |base| base.path.as_path());
-    let replace = if request.is_replacing { " --replace" } else { "" };
     let (path, EntryId { index, term }) = (output::shell_word(path), last);
-    format!("raft-server restore {path} --until {index}@{term}{replace}")
+    format!("raft-server restore {path} --until {index}@{term}{}", request.options)
 }
 
 /// The history to restore, and the index of `until` in it. It never guesses between two.

@@ -62,6 +62,17 @@ pub struct RestoreArguments {
     server: ServerArguments,
 }
 
+impl RestoreArguments {
+    /// Those that decide which cluster results.
+    fn repeated_options(&self) -> String {
+        let flag = |is_set: bool, text| if is_set { text } else { "" };
+        let name = self.name.as_ref().map(|name| format!(" --name={name}")).unwrap_or_default();
+        let (alone, members) =
+            (flag(self.alone, " --alone"), flag(self.new_members, " --new-members"));
+        [flag(self.replace, " --replace"), alone, &name, members].concat()
+    }
+}
+
 pub fn run(arguments: &RestoreArguments) -> Result<i32, Failure> {
     let RestoreArguments { ref source, until, assume_committed, replace, .. } = *arguments;
     let server = arguments.server.clone();
@@ -76,6 +87,7 @@ pub fn run(arguments: &RestoreArguments) -> Result<i32, Failure> {
         assume_committed,
         cluster: &config.cluster,
         is_replacing: replace,
+        options: &arguments.repeated_options(),
     };
     let watch = MemoryWatch::alone()?;
     match replace {

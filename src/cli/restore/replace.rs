@@ -64,7 +64,7 @@ pub fn run(
     check_owner(config, &source.header)?;
     members::check(config, &source, is_alone, has_new_members)?;
     let is_named = name.is_some();
-    let next = &next_step(&source, name.as_deref(), is_alone, has_new_members);
+    let next = &next_step(&source, is_alone);
     let mut expected = node::lifecycle::options::expected(config);
     expected.cluster_id = new_id(config, name.clone(), is_alone, &source.header)?;
     if is_alone {
@@ -92,15 +92,11 @@ pub fn run(
     Ok(())
 }
 
-fn next_step(source: &Source, name: Option<&str>, is_alone: bool, has_new_members: bool) -> String {
+fn next_step(source: &Source, is_alone: bool) -> String {
     match &source.command {
         _ if is_alone => NEXT_STEP_ALONE.to_owned(),
         None => NEXT_STEP.to_owned(),
-        Some(command) => {
-            let name = name.map(|name| format!(" --name={name}")).unwrap_or_default();
-            let members = if has_new_members { " --new-members" } else { "" };
-            format!("on the other hosts, run `{command}{name}{members}`")
-        }
+        Some(command) => format!("on the other hosts, run `{command}`"),
     }
 }
 

@@ -24,6 +24,8 @@ pub struct Request<'a> {
     /// The `[cluster] id` in the configuration.
     pub cluster: &'a str,
     pub is_replacing: bool,
+    /// The options that a suggested command must repeat, each after a space.
+    pub options: &'a str,
 }
 
 /// A verified state, and where it is from.
