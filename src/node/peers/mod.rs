@@ -8,7 +8,7 @@ pub mod port;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
 
@@ -46,6 +46,8 @@ pub struct Peers {
     /// Backed by a file, and held while that file is written.
     known: Mutex<KnownPeers>,
     pub founding: Founding,
+    /// The last cluster that has dialled this server and differs from its own only by a restore.
+    pub rival_cluster: Mutex<Option<(String, Instant)>>,
     tls: Option<PeerTls>,
 }
 
@@ -77,6 +79,7 @@ impl Peers {
             sentinel_addresses: Mutex::new(sentinel_addresses),
             known: Mutex::new(known),
             founding: Founding::new(founding, Arc::clone(server)),
+            rival_cluster: Mutex::default(),
             tls: peer_tls(config, tls),
         })
     }

@@ -14,7 +14,9 @@ use crate::node::logging::sampler::LogSampler;
 use crate::node::peers::port::PeerService;
 use crate::raft::ConnectionId;
 use crate::transport::handshake::inquiry::{Origin, Party};
-use crate::transport::handshake::{HANDSHAKE_TIMEOUT, HandshakeError, LogState};
+use crate::transport::handshake::{
+    HANDSHAKE_TIMEOUT, HandshakeError, LogState, Refusal, configured_id,
+};
 use crate::transport::listener::{Inbound, Opening};
 
 /// The end of a connection that has lasted this long is always logged.
@@ -45,7 +47,13 @@ impl PeerService for RunningService {
             if !self.node.faults.wait_for_resume(HANDSHAKE_TIMEOUT) {
                 return Ok(None);
             }
-            return opening.answer_hello(peers.identity(), &peers.ids(), &**discovery).map(Some);
+            let result = opening.answer_hello(peers.identity(), &peers.ids(), &**discovery);
+            if let Err(HandshakeError::Refused(Refusal::Cluster { theirs, ours })) = &result
+                && configured_id(theirs) == configured_id(ours)
+            {
+                *peers.rival_cluster.lock() = Some((theirs.clone(), Instant::now()));
+            }
+            return result.map(Some);
         }
         let inject = |sender, fault| commands::execute_forwarded(&self.node, sender, fault, origin);
         opening.answer_fault_request(peers.identity(), &peers.ids(), inject).map(|()| None)

@@ -4,7 +4,7 @@ use super::error::Refusal;
 use super::identity::{Identity, PeerHistory};
 use super::message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION, PeerReport};
 use super::standing::Verdict;
-use crate::config::naming::place;
+use crate::config::naming::{self, place};
 use crate::raft::types::ServerId;
 
 pub(super) fn check_version(theirs: u32) -> Result<(), Refusal> {
@@ -115,6 +115,11 @@ fn check_identity(theirs: &Identity, ours: &Identity) -> Result<(), Refusal> {
         });
     }
     check_membership(theirs, ours)
+}
+
+/// The `[cluster] id` of the file, from the cluster id in a handshake.
+pub(crate) fn configured_id(cluster_id: &str) -> &str {
+    naming::configured_cluster(without_origin(cluster_id))
 }
 
 pub(super) fn check_cluster_id(theirs: &str, ours: &Identity) -> Result<(), Refusal> {

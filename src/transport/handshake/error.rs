@@ -102,6 +102,11 @@ impl Refusal {
     pub(crate) fn is_unknown(text: &str) -> bool {
         text.contains(" is not among our peers (")
     }
+
+    /// Whether an error, this server's or a peer's, contains the text of [`Refusal::Cluster`].
+    pub(crate) fn is_other_cluster(text: &str) -> bool {
+        text.contains("their cluster id is ")
+    }
 }
 
 /// Why a handshake failed.

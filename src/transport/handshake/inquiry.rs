@@ -166,7 +166,7 @@ pub(in crate::transport) fn refuse_hello(
     let hello = message::decode_hello(packet.version, &packet.body)?.0;
     let dialler = hello.identity;
     authenticate(channel, dialler.server, deadline)?;
-    let cluster = naming::configured_cluster(super::checks::without_origin(&dialler.cluster_id));
+    let cluster = super::configured_id(&dialler.cluster_id);
     check_cluster(cluster, ours).map_err(|refusal| refuse(channel, refusal, deadline))?;
     send_refusal(channel, EMPTY_REFUSAL, deadline);
     Ok((dialler.server, hello.introduction.map(|it| it.peer)))

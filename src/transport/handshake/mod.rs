@@ -40,6 +40,7 @@ use message::PeerReport;
 use standing::RefusalReport;
 use wire::{HELLO, Packet, REFUSAL, REFUSAL_WITH_REPORT, WELCOME};
 
+pub(crate) use checks::configured_id;
 pub use error::{HandshakeError, Refusal};
 pub(crate) use fault::ClusterFault;
 pub use identity::{ClusterVersions, Identity, PeerHistory, Run};

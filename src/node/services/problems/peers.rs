@@ -1,4 +1,5 @@
-//! The problems with peers: one that cannot be reached, is silent, or is too far away.
+//! The problems with peers: one that cannot be reached, is silent, is too far away, or belongs to
+//! another cluster.
 
 use std::time::Duration;
 
@@ -8,11 +9,27 @@ use crate::node::context::Node;
 use crate::node::links::Link;
 use crate::node::links::presence::{Presence, is_member};
 use crate::raft::types::ServerId;
+use crate::transport::handshake::Refusal;
 
 /// A connected peer counts as silent after this long, or after an election timeout if that is more.
 const SILENCE_MIN: Duration = Duration::from_secs(3);
 
+/// A refused server dials more often than this for as long as it runs.
+const DIAL_INTERVAL_MAX: Duration = Duration::from_secs(5);
+
+const TWO_CLUSTERS: &str = "clients may be writing to two clusters. Check the addresses in \
+    cluster.toml. After a restore, stop the servers that were not restored, and restore them too, \
+    or empty their data directories so that they rejoin";
+
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
+    // A server that was restored alone has no peers to dial, so it only sees their dials.
+    if let Some((cluster, at)) = &*node.peers.rival_cluster.lock()
+        && at.elapsed() < DIAL_INTERVAL_MAX
+    {
+        let what =
+            format!("a server with the same cluster.toml belongs to the cluster {cluster:?}");
+        out.push(Problem::error("peer-refused", what, TWO_CLUSTERS));
+    }
     for peer in node.links.ids() {
         let problem = node.links.get(peer).and_then(|link| problem(node, peer, &link));
         out.extend(problem.map(|problem| problem.about(peer.0)));
@@ -44,6 +61,9 @@ fn problem(node: &Node, peer: ServerId, link: &Link) -> Option<Problem> {
     if let Some(outage) = outage {
         let what =
             format!("cannot reach peer={peer} failures={}: {}", outage.failures, outage.error);
+        if outage.is_refused() && Refusal::is_other_cluster(&outage.error) {
+            return Some(Problem::error("peer-refused", what, TWO_CLUSTERS));
+        }
         if outage.is_refused() {
             let advice = "correct the certificate, the configuration or the data directory of the \
                           server that is refused; the other server's log may say more";
