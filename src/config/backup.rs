@@ -30,11 +30,19 @@ pub struct Backup {
     pub keep: usize,
     /// How often new log entries are copied to the directory, in milliseconds. 0 turns that off.
     pub archive_interval_ms: u64,
+    /// An empty server founds no cluster while the directory has backups of this cluster.
+    pub(crate) wait_for_restore: bool,
 }
 
 impl Default for Backup {
     fn default() -> Backup {
-        Backup { directory: None, interval_s: 3600, keep: 24, archive_interval_ms: 1000 }
+        Backup {
+            directory: None,
+            interval_s: 3600,
+            keep: 24,
+            archive_interval_ms: 1000,
+            wait_for_restore: false,
+        }
     }
 }
 

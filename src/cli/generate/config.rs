@@ -22,6 +22,11 @@ const HEADER: &str = "\
 # A size or duration may carry a unit, in quotes: \"64MiB\", \"250ms\".
 ";
 
+/// The default is off, because a file from before this setting must keep its behaviour.
+pub(super) const WAIT_FOR_RESTORE: &str = "\
+# If all data is lost, wait for a restore instead of founding an empty cluster.
+wait_for_restore = true";
+
 /// The ports for clients, peers, HTTP and Sentinel clients.
 const PORTS: [(&str, u16); 4] =
     [("client", 7001), ("peer", 7101), ("http", 7201), ("sentinel", 7301)];
@@ -81,7 +86,8 @@ pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
     text = text.replace(&placeholder, &format!("id = {}", quoted(&cluster)));
 
     if let Some(directory) = backups {
-        let setting = format!("\ndirectory = {}", quoted(&directory.to_string_lossy()));
+        let directory = quoted(&directory.to_string_lossy());
+        let setting = format!("\ndirectory = {directory}\n{WAIT_FOR_RESTORE}");
         text = text.replace("\n#directory = \"backups\"", &setting);
     }
 

@@ -15,6 +15,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 
 use super::file::DIRECTORY_SUFFIX;
+use crate::config::naming::configured_cluster;
 use crate::config::times;
 use crate::raft::types::Index;
 
@@ -90,6 +91,20 @@ impl Names {
         let time = OffsetDateTime::parse(rest.split_inclusive('Z').next()?, &Iso8601::DEFAULT);
         u64::try_from(time.ok()?.unix_timestamp()).ok()
     }
+}
+
+/// Whether `directory` has a scheduled backup or an archived log of any place of the cluster with
+/// this configured id, from before or after a restore.
+pub(crate) fn has_files_of(directory: &Path, cluster: &str) -> bool {
+    let has_entries = |path: &Path| path.read_dir().is_ok_and(|mut it| it.next().is_some());
+    let is_own = |names: Names| {
+        names.prefix.rsplit_once('-').is_some_and(|(it, _)| configured_cluster(it) == cluster)
+    };
+    directory.read_dir().into_iter().flatten().flatten().any(|entry| {
+        let (name, path) = (entry.file_name(), entry.path());
+        name.to_str().and_then(Names::of_backup).is_some_and(is_own)
+            || Names::of_log_directory(&path).is_some_and(is_own) && has_entries(&path)
+    })
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod damage;
 mod joining;
+mod lost_data;
 mod lost_majority;
 mod rejoining;
 mod rollback;

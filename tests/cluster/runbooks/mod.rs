@@ -80,6 +80,8 @@ const TITLES_NOT_RUN: &[Heading] = &[
     (DEPLOYMENT, "Docker"),
     (DEPLOYMENT, "Compose"),
     (DEPLOYMENT, "Restore with Compose"),
+    // `operations::bootstrap::lost_data` runs it.
+    (BACKUPS, "If all data is lost"),
     // They need Kubernetes. `operations::namespaces` runs the StatefulSet's command.
     (DEPLOYMENT, "Kubernetes"),
     (DEPLOYMENT, "Restore on Kubernetes"),

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
+use log::Level;
+
 use super::inquirer::{Inquirers, Replies};
 use super::responder::EmptyService;
 use super::undecided::Undecided;
@@ -19,6 +21,7 @@ use crate::node::lifecycle::progress::Progress;
 use crate::node::peers::port::PeerPort;
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{Answer, Decision, FoundingRecord, Mode, Setup, Target, Wait};
+use crate::storage::archive::names;
 use crate::transport::handshake::inquiry::Party;
 use crate::transport::secure::PeerTls;
 
@@ -100,6 +103,14 @@ fn decide(
         // Before the rule sees the answers, so that no other server counts this one as a founder.
         if may_found && inquiry.admission.is_none() && are_all_empty(&targets, &answers) {
             NestedDirectory::check(&config.data).inspect_err(|_| thread::sleep(EXIT_DELAY))?;
+            if let Some(reason) = reason_to_await_restore(config) {
+                // Without answers, the rule withdraws any agreement of an earlier round.
+                rule.decide(Vec::new());
+                progress.set_stage("waiting for a restore from the backups; see its log");
+                log.waiting(Level::Warn, reason, None);
+                thread::sleep(log.pause());
+                continue;
+            }
         }
         match rule.decide(answers) {
             Decision::Found(record) => return Ok(Some(Conclusion::Found(record))),
@@ -116,15 +127,34 @@ fn decide(
             Decision::Ask { leader, progress: step } => {
                 progress.set_stage(ADMISSION_STAGE);
                 let step = step.map_or(String::new(), |step| format!(": {step}"));
-                log.waiting(format!("for admission by the leader {leader}{step}"), None);
+                log.waiting(
+                    Level::Info,
+                    format!("for admission by the leader {leader}{step}"),
+                    None,
+                );
             }
             Decision::Wait(wait) => {
                 progress.set_stage(stage(&wait));
-                log.waiting(wait.to_string(), failure);
+                log.waiting(Level::Info, wait.to_string(), failure);
             }
         }
         thread::sleep(log.pause());
     }
+}
+
+/// If all data directories are lost, a service manager restarts the servers before an operator can
+/// act. An empty cluster would then serve clients as if nothing had been stored.
+fn reason_to_await_restore(config: &ServerConfig) -> Option<String> {
+    let directory = config.backup.directory.as_ref().filter(|_| config.backup.wait_for_restore)?;
+    names::has_files_of(directory, naming::configured_cluster(&config.cluster)).then(|| {
+        let directory = directory.display();
+        format!(
+            "for a restore: all data directories are empty, but {directory} has backups of this \
+             cluster. Stop the servers, run `raft-server restore {directory} --replace --alone` \
+             on the ONE host whose backups reach furthest, and start them again. To start empty \
+             instead, move the backups away, or set [backup] wait_for_restore = false"
+        )
+    })
 }
 
 /// Only such a round counts towards founding. A silent place may have a cluster to join.
@@ -164,14 +194,14 @@ impl WaitLog {
         (unchanged_since.elapsed() / 20).clamp(min, max)
     }
 
-    fn waiting(&mut self, reason: String, failure: Option<String>) {
+    fn waiting(&mut self, level: Level, reason: String, failure: Option<String>) {
         self.recent.retain(|(_, at)| at.elapsed() < Duration::from_millis(WAIT_REMINDER_MS));
         let is_logged = self.recent.iter().any(|(logged, _)| *logged == reason);
         if is_logged || self.recent.len() >= Self::RECENT_MAX {
             return;
         }
         let failure = failure.map_or(String::new(), |failure| format!(" ({failure})"));
-        log::info!("waiting {reason}{failure} seconds={}", self.started.elapsed().as_secs());
+        log::log!(level, "waiting {reason}{failure} seconds={}", self.started.elapsed().as_secs());
         self.recent.push((reason, Instant::now()));
     }
 }
