@@ -36,15 +36,23 @@ const OPEN_NOTES: &str = "\
 const SECURITY_NOTES: &str = "\
 #
 # The pods wait for a Secret with their certificates and the first password. After applying this
-# file, create it in a directory that you keep, because it also gets the CA's key:
+# file, create it in a directory that you keep, because it also gets the CA's key. To add servers,
+# repeat these lines there. They keep the password and the existing certificates.
 #
-#   kubectl -n ${namespace} get configmap ${config_map} \\
-#       -o jsonpath='{.data.cluster\\.toml}' > cluster.toml
-#   raft-server certs --host ${name}-client,${name}-client.${namespace} \\
-#       --host ${name}-client.${namespace}.svc,${name}-client.${namespace}.svc.cluster.local
-#   (umask 077; openssl rand -hex 24 > password)
-#   kubectl -n ${namespace} create secret generic ${name} \\
-#       $(printf -- '--from-file=%s ' ca.pem password server-*)
+#   if ! { [ -e ca.key ] && [ -e password ]; } &&
+#       kubectl -n ${namespace} get secret ${name} >/dev/null 2>&1
+#   then
+#       echo 'The Secret exists: run this in the directory with ca.key and password.' >&2; false
+#   else
+#       kubectl -n ${namespace} get configmap ${config_map} \\
+#           -o jsonpath='{.data.cluster\\.toml}' > cluster.toml &&
+#       raft-server certs --host ${name}-client,${name}-client.${namespace} \\
+#           --host ${name}-client.${namespace}.svc,${name}-client.${namespace}.svc.cluster.local &&
+#       { [ -e password ] || (umask 077; openssl rand -hex 24 > password); } &&
+#       kubectl -n ${namespace} create secret generic ${name} --dry-run=client -o yaml \\
+#           $(printf -- '--from-file=%s ' ca.pem password server-*) |
+#           kubectl apply --server-side --force-conflicts -f -
+#   fi
 ";
 
 const BACKUP_SECTION: &str = "
@@ -145,7 +153,9 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
 fn cluster_file(arguments: &KubernetesArguments) -> Result<String, Failure> {
     let KubernetesArguments { name, namespace, replicas, cluster, secure, .. } = arguments;
     let cluster = cluster.clone().unwrap_or_else(|| format!("{name}.{namespace}"));
-    let backup = if arguments.backups.is_some() { BACKUP_SECTION } else { "" };
+    let backup =
+        arguments.backups.as_ref().map(|_| [BACKUP_SECTION, config::WAIT_FOR_RESTORE, "\n"]);
+    let backup = &backup.unwrap_or_default().concat();
     let security = if *secure { SECURE_SECTIONS } else { OPEN_SECTIONS };
     let hosts = (0..*replicas).map(|ordinal| format!("{name}-{ordinal}.{name}.{namespace}.svc"));
     config::for_containers(&cluster, &[security, backup].concat(), hosts)

@@ -162,10 +162,10 @@ spec:
             - name: config
               mountPath: /etc/raft-server
               readOnly: true
+            # `backup`, `export` and `import` also keep their temporary files here. A volume of
+            # the kind emptyDir would make `kubectl drain` refuse the pod.
             - name: data
               mountPath: /var/lib/raft-server${backup_mount}
-            - name: tmp
-              mountPath: /tmp
       volumes:
         - name: config
           projected:
@@ -173,11 +173,7 @@ spec:
             sources:
               - configMap:
                   name: ${config_map}
-${secret}        # For `backup`, `export` and `import`. It is on the node's disk, because files
-        # in memory would count toward the server's limit.
-        - name: tmp
-          emptyDir: {}
-  volumeClaimTemplates:
+${secret}  volumeClaimTemplates:
     - metadata:
         name: data
       spec:

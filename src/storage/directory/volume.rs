@@ -37,8 +37,11 @@ pub fn warnings(path: &Path) -> Vec<String> {
     let exposed = own_paths(path).into_iter().find_map(|path| {
         let metadata = fs::metadata(&path).ok()?;
         let (owner, mode) = (metadata.uid(), metadata.mode() & 0o7777);
+        // A group with the user's own number has no other members. Kubernetes' `fsGroup` is one.
+        let is_own_group = user != 0 && metadata.gid() == user;
+        let others_write = mode & if is_own_group { 0o002 } else { 0o022 } != 0;
         // Root can write to every file anyway.
-        let is_exposed = mode & 0o022 != 0 || ![0, user].contains(&owner);
+        let is_exposed = others_write || ![0, user].contains(&owner);
         is_exposed.then(|| {
             format!(
                 "{} can be written by other users (owner {owner}, mode {mode:03o}; the server runs \

@@ -255,6 +255,7 @@ fn the_generated_stateful_set_founds_restarts_rejoins_and_stops_without_a_majori
         set.publish(&[1, 2, 3]);
         set.wait_until_ready([1, 2, 3]);
         expect(&set, 1, "INCR counter", ":1");
+        assert!(!set.processes.log_text(1).contains("written by other users"));
 
         for place in [3, 2, 1] {
             set.processes.signal(place, Signal::TERM);
