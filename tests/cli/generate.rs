@@ -1,6 +1,7 @@
 //! `raft-server generate`. `tests/cluster/ecosystem` tries the files with other programs.
 
 use std::path::Path;
+use std::process::Command;
 
 use raft_server::config::ClusterFile;
 
@@ -116,6 +117,45 @@ fn a_compose_file_has_a_service_for_each_server_and_publishes_only_on_loopback()
     let ports = text.lines().filter_map(|line| line.strip_prefix("    ports: "));
     let ports = Vec::from_iter(ports.flat_map(|list| list.split(',')));
     assert!(ports.len() == 10 && ports.iter().all(|it| it.contains("\"127.0.0.1:")), "{ports:?}");
+}
+
+#[test]
+fn a_browser_reaches_each_server_of_a_compose_file_at_its_published_port() {
+    let text = generate(&["compose"]);
+    for id in 1..=3 {
+        assert!(text.contains(&format!(" http = \"localhost:720{id}\"\n")), "{text}");
+        assert!(text.contains(&format!("\"127.0.0.1:720{id}:7201\"")), "{text}");
+    }
+}
+
+#[test]
+fn the_entry_point_of_a_compose_file_turns_the_password_variables_into_a_setting() {
+    let text = generate(&["compose"]);
+    let between = |start, end| text.split(start).nth(1).and_then(|it| it.split(end).next());
+    let config = between("CLUSTER_TOML: |\n", "  entrypoint:").expect("a configuration");
+    let script = between("    - |\n", "    - raft-server").expect("a script").replace("$$", "$");
+    let directory = tempfile::tempdir().expect("a directory");
+    let path = directory.path().join("cluster.toml");
+    let password_file = |variable: &str| {
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", &script, "true"]).env("CLUSTER_TOML", config);
+        shell.env_remove("RAFT_PASSWORD").envs(variable.split_once('='));
+        assert_eq!(run(shell.env("RAFT_SERVER_CONFIG", &path)).0, Some(0));
+        ClusterFile::load(&path).expect("a valid file").auth.password_file
+    };
+    assert_eq!(password_file(""), None);
+    assert_eq!(password_file("RAFT_PASSWORD_FILE=/run/pw"), Some("/run/pw".into()));
+    let written = password_file("RAFT_PASSWORD=%s \"$x\\n").expect("a password");
+    assert_eq!(std::fs::read_to_string(written).expect("a file"), "%s \"$x\\n");
+}
+
+#[test]
+fn files_with_backups_wait_for_a_restore_and_pods_can_be_drained() {
+    let manifest = generate(&["kubernetes", "--secure", "--backups"]);
+    assert!(!manifest.contains("emptyDir:"), "{manifest}");
+    for text in [manifest, generate(&["config", "--backups", "/mnt/backups"])] {
+        assert!(text.contains("wait_for_restore = true\n"), "{text}");
+    }
 }
 
 #[test]

@@ -12,7 +12,21 @@ const SECURE_SECTIONS: &str = "\n[tls]\n\n[auth]\npassword_file = \"tls/password
 
 const OPEN_NOTES: &str = "\
 # There is no TLS and no password (--secure), so every user of this host and every container in this
-# network can read and write all keys.";
+# network can read and write all keys. To require a password, add RAFT_PASSWORD or
+# RAFT_PASSWORD_FILE to the environment below.";
+
+/// Lines of the entry point. They turn the variables of the image's single server into a setting.
+const PASSWORD_FROM_VARIABLES: &str = r#"      if [ -n "$$RAFT_PASSWORD" ]; then
+        RAFT_PASSWORD_FILE=$${RAFT_SERVER_CONFIG%/*}/password
+        (umask 077; printf %s "$$RAFT_PASSWORD" > "$$RAFT_PASSWORD_FILE")
+      fi
+      if [ -n "$$RAFT_PASSWORD_FILE" ]; then
+        printf '
+[auth]
+password_file = "%s"
+' "$$RAFT_PASSWORD_FILE" >> "$$RAFT_SERVER_CONFIG"
+      fi
+"#;
 
 const SECURE_NOTES: &str = "\
 # First create the certificates and the password beside this file:
@@ -78,11 +92,16 @@ pub fn text(arguments: &ComposeArguments) -> Result<String, Failure> {
         volumes += &format!("  raft{id}:\n");
     }
     let hosts = (1..=*replicas).map(|id| format!("raft{id}"));
-    let config = config::for_containers(cluster, if_secure(SECURE_SECTIONS), hosts)?;
+    let mut config = config::for_containers(cluster, if_secure(SECURE_SECTIONS), hosts)?;
+    // The dashboard runs in a browser on the host, and asks every server at its `http` address.
+    for id in 1..=*replicas {
+        config = config.replace(&format!("\"raft{id}:7201\""), &format!("\"localhost:720{id}\""));
+    }
     let values = [
         ("notes", if *secure { SECURE_NOTES } else { OPEN_NOTES }),
         ("image", &image),
         ("config", &indented(&config, 6)),
+        ("password", if *secure { "" } else { PASSWORD_FROM_VARIABLES }),
         ("memory", &format!("{}m", memory.div_ceil(1 << 20))),
         ("dependency", if_secure(SECRETS_DEPENDENCY)),
         ("services", &services),

@@ -13,8 +13,10 @@ x-server: &server
 ${config}
   entrypoint:
     - sh
-    - -c
-    - printf %s "$$CLUSTER_TOML" > "$$RAFT_SERVER_CONFIG" && exec "$$0" "$$@"
+    - -ec
+    - |
+      printf %s "$$CLUSTER_TOML" > "$$RAFT_SERVER_CONFIG"
+${password}      exec "$$0" "$$@"
     - raft-server
   command: ["serve", "--bootstrap"]
   tmpfs: ["/etc/raft-server:uid=10001,mode=700"]
