@@ -14,10 +14,26 @@ use super::listener::BindError;
 /// Binds the first usable address of `host:port`, without listening yet. `SO_REUSEADDR` is set, so
 /// a restarted server can bind at once, and only a listening socket is in another's way.
 pub(crate) fn bind(address: &str) -> Result<Socket, BindError> {
+    bind_first(address).map(|(socket, _)| socket)
+}
+
+/// Like [`bind`]. Also returns the further addresses of the name, with the same port.
+pub(super) fn bind_first(address: &str) -> Result<(Socket, Vec<SocketAddr>), BindError> {
     let mut last = io::Error::from(ErrorKind::NotFound);
-    for candidate in address.to_socket_addrs().map_err(|error| failure(address, error))? {
+    let mut candidates = address.to_socket_addrs().map_err(|error| failure(address, error))?;
+    while let Some(candidate) = candidates.next() {
         match bind_to(candidate) {
-            Ok(socket) => return Ok(socket),
+            Ok(socket) => {
+                let bound = socket.local_addr().ok().and_then(|it| it.as_socket());
+                let mut further = Vec::new();
+                for mut other in candidates.filter(|it| *it != candidate) {
+                    other.set_port(bound.unwrap_or(candidate).port());
+                    if !further.contains(&other) {
+                        further.push(other);
+                    }
+                }
+                return Ok((socket, further));
+            }
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
                 return Err(failure(address, error));
             }
@@ -45,14 +61,15 @@ pub(crate) fn bind_to(address: SocketAddr) -> io::Result<Socket> {
         socket.bind(&address.into()).map(|()| socket)
     });
     match bound {
-        Err(error) if is_dual_stack && lacks_ipv6(&error) => {
+        Err(error) if is_dual_stack && is_foreign(&error) => {
             bind_to((Ipv4Addr::UNSPECIFIED, address.port()).into())
         }
         bound => bound,
     }
 }
 
-fn lacks_ipv6(error: &io::Error) -> bool {
+/// Whether the address is not one of this host's, or the host has no addresses of that kind.
+pub(super) fn is_foreign(error: &io::Error) -> bool {
     let errno = Errno::from_io_error(error);
     matches!(errno, Some(Errno::AFNOSUPPORT | Errno::PROTONOSUPPORT | Errno::ADDRNOTAVAIL))
 }

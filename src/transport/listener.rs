@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use rustix::event::{PollFd, PollFlags};
 use rustix::io::Errno;
 use thiserror::Error;
 
@@ -56,10 +57,13 @@ pub enum BindError {
     },
 }
 
-/// A listening socket whose accept loop another thread can stop.
+/// The listening sockets of one port, whose accept loop another thread can stop.
 #[derive(Debug)]
 pub struct Listener {
-    socket: Arc<TcpListener>,
+    /// One for each address of this host that the name has. There is at least one.
+    sockets: Arc<[TcpListener]>,
+    /// The position of the socket that has had the last connection.
+    turn: usize,
     closed: Arc<AtomicBool>,
     /// The reserve descriptor (S65); `None` while it cannot be reopened.
     reserve: Option<File>,
@@ -78,26 +82,43 @@ pub enum Accepted {
 
 impl Listener {
     /// Listens on `host:port`. `SO_REUSEADDR` is set, so a restarted server can bind at once.
+    ///
+    /// A name may have several addresses, and some clients try only one kind. Only a failure of the
+    /// first address is an error.
     pub fn bind(address: &str) -> Result<Listener, BindError> {
-        let socket = bind::bind(address)?;
-        socket.listen(BACKLOG).map_err(|error| bind::failure(address, error))?;
-        let (socket, closed) = (Arc::new(socket.into()), Arc::default());
-        Ok(Listener { socket, closed, reserve: open_reserve() })
+        let (first, further) = bind::bind_first(address)?;
+        first.listen(BACKLOG).map_err(|error| bind::failure(address, error))?;
+        let mut sockets = vec![TcpListener::from(first)];
+        for other in further {
+            match bind::bind_to(other).and_then(|it| it.listen(BACKLOG).map(|()| it)) {
+                Ok(socket) => sockets.push(socket.into()),
+                Err(error) if bind::is_foreign(&error) => {}
+                Err(error) => {
+                    log::warn!("cannot listen on {other}, an address of {address}: {error}")
+                }
+            }
+        }
+        let (sockets, closed) = (sockets.into(), Arc::default());
+        Ok(Listener { sockets, turn: 0, closed, reserve: open_reserve() })
     }
 
-    /// The bound address.
+    /// The bound address, or the first of several.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
-        self.socket.local_addr()
+        self.sockets[0].local_addr()
+    }
+
+    pub(crate) fn local_addresses(&self) -> io::Result<Vec<SocketAddr>> {
+        self.sockets.iter().map(TcpListener::local_addr).collect()
     }
 
     /// A handle that stops the accept loop.
     pub fn closer(&self) -> ListenerCloser {
-        ListenerCloser { socket: self.socket.clone(), closed: self.closed.clone() }
+        ListenerCloser { sockets: self.sockets.clone(), closed: self.closed.clone() }
     }
 
     /// Waits for a connection.
     pub fn accept(&mut self) -> Accepted {
-        let accepted = match self.socket.accept() {
+        let accepted = match self.wait_for_turn().and_then(|()| self.sockets[self.turn].accept()) {
             Err(error) if is_shortage(&error) => self.accept_in_shortage(error),
             accepted => accepted,
         };
@@ -119,11 +140,25 @@ impl Listener {
         }
     }
 
+    /// With several sockets, waits until one has a connection. They take turns, so that a busy
+    /// address cannot starve another.
+    fn wait_for_turn(&mut self) -> io::Result<()> {
+        let count = self.sockets.len();
+        if count > 1 {
+            let mut all =
+                Vec::from_iter(self.sockets.iter().map(|it| PollFd::new(it, PollFlags::IN)));
+            rustix::io::retry_on_intr(|| rustix::event::poll(&mut all, None))?;
+            let mut order = (1..=count).map(|step| (self.turn + step) % count);
+            self.turn = order.find(|at| !all[*at].revents().is_empty()).unwrap_or(0);
+        }
+        Ok(())
+    }
+
     /// Accepts with the reserve descriptor. Returns only after a connection has arrived or the
     /// thread has slept, so the caller's loop cannot spin.
     fn accept_in_shortage(&mut self, shortage: io::Error) -> io::Result<(TcpStream, SocketAddr)> {
         self.reserve = None;
-        let accepted = self.socket.accept();
+        let accepted = self.sockets[self.turn].accept();
         self.reserve = open_reserve();
         match accepted {
             Ok(connection) if self.reserve.is_some() => Ok(connection),
@@ -153,7 +188,7 @@ fn is_shortage(error: &io::Error) -> bool {
 /// Stops a listener's accept loop from another thread.
 #[derive(Clone, Debug)]
 pub struct ListenerCloser {
-    socket: Arc<TcpListener>,
+    sockets: Arc<[TcpListener]>,
     closed: Arc<AtomicBool>,
 }
 
@@ -161,10 +196,12 @@ impl ListenerCloser {
     /// Makes the current and all later calls of `accept` return `Closed`.
     pub fn close(&self) {
         self.closed.store(true, Ordering::Release);
-        let shut = socket2::SockRef::from(&*self.socket).shutdown(std::net::Shutdown::Both);
-        // macOS cannot shut down a listening socket, so connect to it to wake `accept`.
-        if let (Err(_), Ok(address)) = (shut, self.socket.local_addr()) {
-            drop(TcpStream::connect_timeout(&address, ACCEPT_BACKOFF));
+        for socket in self.sockets.iter() {
+            let shut = socket2::SockRef::from(socket).shutdown(std::net::Shutdown::Both);
+            // macOS cannot shut down a listening socket, so connect to it to wake `accept`.
+            if let (Err(_), Ok(address)) = (shut, socket.local_addr()) {
+                drop(TcpStream::connect_timeout(&address, ACCEPT_BACKOFF));
+            }
         }
     }
 }

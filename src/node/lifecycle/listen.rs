@@ -130,20 +130,27 @@ fn http_exposure(tls: TlsMode, is_authenticated: bool, has_console: bool) -> Opt
     }
 }
 
+/// Of several addresses, this is one that other hosts can reach, so that the warnings cover it.
 pub fn address(listener: &Listener) -> Result<SocketAddr, ServeError> {
-    let address = listener.local_address();
-    address.map_err(|source| ServeError::System { doing: "reading the listen address", source })
+    let all = addresses(listener)?;
+    Ok(all.iter().copied().find(|it| !it.ip().is_loopback()).unwrap_or(all[0]))
+}
+
+fn addresses(listener: &Listener) -> Result<Vec<SocketAddr>, ServeError> {
+    let addresses = listener.local_addresses();
+    addresses.map_err(|source| ServeError::System { doing: "reading the listen address", source })
 }
 
 fn log_address(kind: &str, configured: &str, listener: &Listener) -> Result<(), ServeError> {
-    let address = address(listener)?;
     let callers = match kind {
         "http" => "HTTP".to_owned(),
         "sentinel" => "Sentinel clients".to_owned(),
         _ => format!("{kind}s"),
     };
-    log::info!("listening for {callers} address={address}");
-    if let Some(warning) = loopback_warning(kind, configured, address) {
+    for address in addresses(listener)? {
+        log::info!("listening for {callers} address={address}");
+    }
+    if let Some(warning) = loopback_warning(kind, configured, address(listener)?) {
         log::warn!("{warning}");
     }
     Ok(())

@@ -1,12 +1,14 @@
-//! A server that listens on `[::]`, as the generated files make it, on hosts with and without IPv6.
+//! A server that listens on `[::]`, as the generated files make it, on hosts with and without IPv6,
+//! and one whose name has several addresses.
 
 use std::fs;
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
+use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::support::{Cluster, Connection, text};
+use crate::support::{Cluster, Connection, LEADER_TIMEOUT, build_library, text};
 
 /// What a kernel without IPv6 does.
 const WITHOUT_IPV6: &str = "
@@ -21,6 +23,23 @@ int socket(int domain, int type, int protocol) {
     return -1;
 }
 ";
+
+/// Gives the name `several` four addresses, of which the second is not this host's.
+const WITH_SEVERAL_ADDRESSES: &str = r#"
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <netdb.h>
+#include <string.h>
+
+int getaddrinfo(const char *name, const char *port, const struct addrinfo *hints,
+                struct addrinfo **all) {
+    __typeof__(getaddrinfo) *real = dlsym(RTLD_NEXT, "getaddrinfo");
+    if (!name || strcmp(name, "several")) return real(name, port, hints, all);
+    const char *addresses[] = {"127.0.0.1", "192.0.2.1", "127.0.0.2", "127.0.0.3"};
+    for (int i = 0; i < 4; i++, all = &(*all)->ai_next) real(addresses[i], port, hints, all);
+    return 0;
+}
+"#;
 
 /// Starts a server after the shell command `first`, and returns it with its three ports.
 fn serve_on_all_addresses(first: &str) -> (Cluster, [String; 3]) {
@@ -72,4 +91,28 @@ fn a_host_without_ipv6_listens_on_ipv4() {
     let (cluster, ports) =
         serve_on_all_addresses(&format!("export LD_PRELOAD='{}'", library.display()));
     ports.iter().for_each(|port| cluster.wait_for_log(1, &format!("address=0.0.0.0:{port}")));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_name_is_served_at_each_of_its_addresses_that_is_local_and_free() {
+    let directory = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).expect("a directory");
+    let library = build_library(directory.path(), WITH_SEVERAL_ADDRESSES);
+    let cluster = Cluster::prepare_open(1);
+    let at = |host: &str| cluster.address(1).replace("127.0.0.1", host);
+    let _taken = TcpListener::bind(at("127.0.0.2")).expect("a loopback address");
+    cluster.init(1);
+    let (library, listen) = (library.display(), at("several"));
+    cluster.serve_after(
+        1,
+        &format!("export LD_PRELOAD='{library}' RAFT_SERVER_CLIENT_LISTEN={listen}"),
+    );
+    assert_eq!(cluster.client(1).retry("SET k v"), "+OK");
+    for host in ["127.0.0.3", "127.0.0.1", "127.0.0.3"] {
+        assert_eq!(Connection::open(&at(host)).call("GET k"), "+v");
+    }
+    cluster.wait_for_log(1, &format!("cannot listen on {}", at("127.0.0.2")));
+    assert!(!cluster.log_text(1).contains("192.0.2.1"));
+    cluster.signal(1, Signal::TERM);
+    assert!(cluster.wait_exit(1, LEADER_TIMEOUT).success());
 }
