@@ -5,6 +5,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command};
+use std::thread;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -180,10 +181,17 @@ fn haproxy_routes_around_a_killed_and_a_frozen_server() {
     cluster.serve(killed);
 
     let (clients, frozen) = (wait_for_servers(&[1, 2, 3]), cluster.leader());
-    for earlier in earlier_clients {
-        let later = wait_for("a write", LEADER_TIMEOUT, || connect_from(earlier.host, &proxy));
-        assert_eq!(later.server, earlier.server, "a host's connections reach one server");
+    let server_of =
+        |host| wait_for("a write", LEADER_TIMEOUT, || connect_from(host, &proxy)).server;
+    // Any new connection would keep a host's entry from expiring, so this cannot poll.
+    let wait_for_expiry = || thread::sleep(Duration::from_secs(12));
+    wait_for_expiry();
+    for earlier in &earlier_clients {
+        assert_eq!(server_of(earlier.host), earlier.server, "a host's connections stay together");
     }
+    let hosts = Vec::from_iter(earlier_clients.into_iter().map(|it| it.host));
+    wait_for_expiry();
+    assert!(hosts.into_iter().any(|host| server_of(host) == killed), "some hosts return");
 
     cluster.pause(frozen);
     let mut stuck = clients.into_iter().find(|it| it.server == frozen).expect("a client").stream;
