@@ -14,9 +14,9 @@ const STEP_MS: u128 = 5;
 /// finish.
 const LAG_ENTRIES_MAX: u64 = 64;
 
-/// Hands the leadership to the nearest voter that is up to date. A distant leader would make
-/// every request cross the long link twice.
-pub fn transfer_to_nearest(server: &SharedServer, links: &Links) -> Result<ServerId, Refused> {
+/// The followers that are up to date, the nearest first. A distant leader would make every request
+/// cross the long link twice.
+pub fn nearest_first(server: &SharedServer, links: &Links) -> Vec<ServerId> {
     let mut status = server.read(|server| server.raft().status());
     status.peers.retain(|peer| peer.match_index.plus(LAG_ENTRIES_MAX) >= status.commit_index);
     status.peers.sort_by_cached_key(|peer| {
@@ -24,11 +24,15 @@ pub fn transfer_to_nearest(server: &SharedServer, links: &Links) -> Result<Serve
         let distance = round_trip.map_or(u128::MAX, |it| it.as_millis() / STEP_MS);
         (distance, Reverse((peer.match_index, peer.id)))
     });
+    status.peers.iter().map(|peer| peer.id).collect()
+}
+
+pub fn transfer_to_nearest(server: &SharedServer, links: &Links) -> Result<ServerId, Refused> {
+    let mut candidates = nearest_first(server, links);
     server.update(|server| {
-        status.peers.retain(|peer| server.raft().is_connected(peer.id));
+        candidates.retain(|peer| server.raft().is_connected(*peer));
         // The core refuses a learner, and a voter that has been silent.
-        let nearest =
-            status.peers.iter().find_map(|it| server.transfer_leadership(Some(it.id)).ok());
+        let nearest = candidates.iter().find_map(|it| server.transfer_leadership(Some(*it)).ok());
         nearest.map_or_else(|| server.transfer_leadership(None), Ok)
     })
 }

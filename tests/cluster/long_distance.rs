@@ -90,9 +90,9 @@ fn a_lease_saves_the_round_trip_and_a_short_timeout_is_reported() {
     wait_for("the warning", LEADER_TIMEOUT, has_warned);
 }
 
-#[test]
-fn a_stopping_leader_hands_over_to_the_nearer_follower() {
-    let cluster = &Cluster::prepare(3);
+/// A cluster with one distant follower, its leader, and the nearer follower.
+fn start_with_distant_follower() -> (Cluster, usize, usize) {
+    let cluster = Cluster::prepare(3);
     cluster.set("raft", "election_ms = [2000, 3000]");
     cluster.set("teaching", "faults = true");
     cluster.start_all();
@@ -102,6 +102,18 @@ fn a_stopping_leader_hands_over_to_the_nearer_follower() {
     let reply = cluster.client(far).retry("FAULT DELAY 200");
     assert!(!reply.starts_with('-'), "{reply}");
     cluster.wait_for_log(leader, &format!("peer=n{far} is a round trip"));
+    (cluster, leader, near)
+}
+
+#[test]
+fn the_command_transfers_leadership_to_the_nearer_follower() {
+    let (cluster, _, near) = start_with_distant_follower();
+    crate::support::says(&cluster, "leader transfer", 0, &format!("n{near} is the leader"));
+}
+
+#[test]
+fn a_stopping_leader_hands_over_to_the_nearer_follower() {
+    let (cluster, leader, near) = start_with_distant_follower();
     cluster.signal(leader, Signal::TERM);
     cluster.wait_exit(leader, LEADER_TIMEOUT);
     cluster.wait_for_log(leader, &format!("leadership transfer to=n{near} done"));

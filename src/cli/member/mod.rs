@@ -129,7 +129,7 @@ enum LeaderCommand {
     /// Make another server the leader, without an outage
     #[command(after_help = AFTER_HELP)]
     Transfer {
-        /// The next leader [default: the most up-to-date follower]
+        /// The next leader [default: the nearest voter that is up to date]
         #[arg(value_parser = Name::parse)]
         id: Option<Name>,
     },

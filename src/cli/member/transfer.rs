@@ -1,5 +1,6 @@
 //! `leader transfer` (diss. §3.10).
 
+use std::cmp::Reverse;
 use std::time::Instant;
 
 use crate::protocol::introspect::{MemberReport, MemberState};
@@ -58,7 +59,11 @@ fn successor(view: &View, to: Option<u32>) -> Result<Option<&MemberReport>, Stri
             Some(false) => {
                 Err(format!("there is no other running voter to take over from n{leader}"))
             }
-            _ => Ok(view.voters(Liveness::Up, leader).max_by_key(|it| it.match_index)),
+            // A leader before release 0.1.6 names no successors.
+            _ => Ok(view.voters(Liveness::Up, leader).max_by_key(|voter| {
+                let rank = view.report.successors.iter().position(|it| *it == voter.id);
+                (rank.map(Reverse), voter.match_index)
+            })),
         };
     };
     let voter = view.report.member(to).filter(|it| it.state == MemberState::Voter);

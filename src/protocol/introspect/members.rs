@@ -39,6 +39,9 @@ pub struct MembersReport {
     /// Those of them that were removed to be replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub vacated: Vec<u32>,
+    /// From a leader, the followers that are up to date, the nearest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) successors: Vec<u32>,
 }
 
 /// One member.
@@ -147,6 +150,7 @@ impl MembersReport {
             members,
             removed: Vec::new(),
             vacated: details.vacated.clone(),
+            successors: Vec::new(),
         }
     }
 

@@ -186,7 +186,7 @@ pub enum AdminCommand {
         /// The next leader, or `None` for the most up-to-date follower.
         to: Option<u32>,
     },
-    /// SENTINEL FAILOVER name: transfers leadership to the most up-to-date follower.
+    /// SENTINEL FAILOVER name: transfers leadership to the nearest up-to-date voter.
     Failover {
         /// The name of the master.
         name: Bytes,

@@ -7,6 +7,7 @@ use crate::kv::roster::{Addresses, State};
 use crate::node::commands::status;
 use crate::node::context::Node;
 use crate::node::ext::membership::{commands, for_roster};
+use crate::node::successor::nearest_first;
 use crate::protocol::introspect::MembersReport;
 use crate::protocol::{MemberOutcome as Outcome, MemberRequest};
 use crate::raft::types::ServerId;
@@ -39,6 +40,7 @@ pub fn report(node: &Node) -> String {
     }
     let vacant = cluster.roster().iter().filter(|it| report.occupant(it.place()).is_none());
     report.removed = vacant.map(|record| record.server).collect();
+    report.successors = nearest_first(&node.server, &node.links).iter().map(|it| it.0).collect();
     serde_json::to_string(&report).expect("a report serializes to JSON")
 }
 
