@@ -344,7 +344,7 @@ fn introspection_commands_report_the_servers_state() {
     };
     assert!(info.iter().any(|line| line == "+db0:keys=1,expires=0,avg_ttl=0"), "{info:?}");
     if cfg!(target_os = "linux") {
-        assert!(number("+used_memory") > 1 << 20); // it is 0 without /proc
+        assert!(number("+used_memory_rss") > 1 << 20); // it is 0 without /proc
     }
     assert!(number("+total_commands_processed") >= 2 && number("+total_connections_received") > 0);
     let only = client.request("INFO replication");

@@ -13,6 +13,7 @@ pub fn run(node: &Node) {
     let mut charts = has_charts.then(|| dashboard::Sampler::new(node));
     loop {
         problems::refresh(node, reports::collect_problems);
+        let _updates_the_peak = reports::info::used_and_peak_bytes(node);
         thread::sleep(dashboard::time_to_next_sample());
         if let Some(charts) = &mut charts {
             dashboard::sample(node, charts);

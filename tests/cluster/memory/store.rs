@@ -45,8 +45,8 @@ fn a_million_keys_take_little_memory() {
         let dataset_bytes = client.info("used_memory_dataset");
         assert!(dataset_bytes <= growth() * 6 / 5, "{dataset_bytes} bytes are reported");
         wait_until_below("little is not reported", dataset_bytes * 6 / 5 + 4 * TAIL_BYTES);
-        let used_bytes = client.info("used_memory");
-        assert!(used_bytes.abs_diff(cluster.resident_bytes(1)) <= used_bytes / 5);
+        let resident_bytes = client.info("used_memory_rss");
+        assert!(resident_bytes.abs_diff(cluster.resident_bytes(1)) <= resident_bytes / 5);
     }
 }
 

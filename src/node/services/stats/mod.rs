@@ -62,6 +62,8 @@ pub struct Stats {
     /// Error replies by their code in RESP. The codes are the server's own, so there are few.
     pub errors: Mutex<BTreeMap<String, u64>>,
     pub rates: Mutex<Rates>,
+    /// The highest `used_memory` of INFO so far.
+    pub peak_used_bytes: AtomicU64,
     pub slow_log: SlowLog,
     slowness: Mutex<slowness::Slowness>,
     /// The counters of INFO at the last CONFIG RESETSTAT, by name.

@@ -19,7 +19,7 @@ fn info_and_memory_usage_report_what_has_happened() {
     assert!(has(&default, "+# Errorstats") && !has(&default, "+# Commandstats"), "{default:?}");
     assert!(has(&all, "+# Commandstats") && has(&all, "+maxmemory_policy:noeviction"), "{all:?}");
     if cfg!(target_os = "linux") {
-        assert!(number(client, "used_memory_peak") > 1 << 20);
+        assert!(number(client, "used_memory_rss") > 1 << 20);
         assert!(info(client, "used_cpu_user").is_some_and(|it| it.parse::<f64>().is_ok()));
     }
 }
@@ -76,4 +76,20 @@ fn counters_count_from_the_last_reset(client: &mut Connection) {
         let has_rate = number(client, "instantaneous_ops_per_sec") > 0;
         (has_rate && number(client, "expired_keys") == 1).then_some(())
     });
+}
+
+#[test]
+fn used_memory_follows_the_store_and_not_the_process() {
+    let cluster = Cluster::start(1);
+    assert_eq!(cluster.client(1).retry("SET big x"), "+OK");
+    let client = &mut Connection::open(&cluster.address(1));
+    for offset in (1..=10).map(|it| it * 100_000 - 1) {
+        assert!(client.integer(&format!("SETRANGE big {offset} x")) > 0);
+    }
+    let (used, stored) = (client.info("used_memory"), client.info("used_memory_dataset"));
+    assert!((stored..stored + 500_000).contains(&used), "{used} bytes for {stored}");
+    let ratio = info(client, "mem_fragmentation_ratio").and_then(|it| it.parse::<f64>().ok());
+    assert!(ratio > Some(2.0) || !cfg!(target_os = "linux"), "{ratio:?}");
+    assert_eq!(client.call("DEL big"), ":1");
+    assert!(client.info("used_memory") < used / 2 && client.info("used_memory_peak") >= used);
 }

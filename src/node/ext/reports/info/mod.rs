@@ -7,7 +7,7 @@ mod statistics;
 
 use std::sync::atomic::Ordering::Relaxed;
 
-pub use self::resources::memory_stats;
+pub use self::resources::{memory_stats, used_and_peak_bytes};
 pub use self::statistics::{latency_histograms, reset as reset_statistics};
 use crate::config::limits::TICK_MS;
 use crate::kv::bytes::Bytes;

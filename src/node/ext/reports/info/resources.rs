@@ -1,5 +1,7 @@
 //! The parts of INFO about connections, memory and processor time, and MEMORY STATS.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use super::store_bytes_max;
 use crate::kv::reply::Reply;
 use crate::node::context::Node;
@@ -42,15 +44,24 @@ pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
     ]
 }
 
-/// `used_memory` is the resident memory, including what the allocator keeps for reuse.
+/// The memory of the data and the clients, and its peak, which each call updates. As in Redis,
+/// programs compare it with `maxmemory`, so it leaves out what the limit does not govern: the log,
+/// the change buffer and fragmentation.
+pub fn used_and_peak_bytes(node: &Node) -> (u64, u64) {
+    let client_bytes = node.memory.budget.used_bytes() as u64
+        + node.memory.gauge.connection_bytes(node.clients.count());
+    let used_bytes = node.server.read(Server::store_memory_bytes) + client_bytes;
+    (used_bytes, node.stats.peak_used_bytes.fetch_max(used_bytes, Relaxed).max(used_bytes))
+}
+
 pub fn memory(node: &Node) -> Vec<String> {
-    let process = ProcessUsage::read();
-    let used = process.resident_bytes.unwrap_or(0);
-    let peak = process.peak_resident_bytes;
+    let (process, (used, peak)) = (ProcessUsage::read(), used_and_peak_bytes(node));
+    let resident = process.resident_bytes.unwrap_or(used);
     let sizes = [
         ("used_memory", Some(used)),
         ("used_memory_rss", process.resident_bytes),
-        ("used_memory_peak", peak),
+        ("used_memory_peak", Some(peak)),
+        ("used_memory_peak_rss", process.peak_resident_bytes),
         ("total_system_memory", system_memory_bytes()),
         ("maxmemory", Some(store_bytes_max(node))),
     ];
@@ -68,12 +79,14 @@ pub fn memory(node: &Node) -> Vec<String> {
         format!("used_memory_dataset:{dataset}"),
         format!("used_memory_dataset_perc:{:.2}%", percent(dataset, used)),
         format!("used_memory_overhead:{}", used.saturating_sub(dataset)),
-        format!("used_memory_peak_perc:{:.2}%", percent(used, peak.unwrap_or(used))),
-        // These two compare `used_memory_rss` with `used_memory`, which is the same figure here.
-        "mem_fragmentation_ratio:1.00".to_owned(),
-        "mem_fragmentation_bytes:0".to_owned(),
+        format!("used_memory_peak_perc:{:.2}%", percent(used, peak)),
+        format!("mem_fragmentation_ratio:{:.2}", resident as f64 / used.max(1) as f64),
+        format!("mem_fragmentation_bytes:{}", i128::from(resident) - i128::from(used)),
         "mem_allocator:mimalloc".to_owned(),
-        "active_defrag_running:0".to_owned(),
+        format!(
+            "active_defrag_running:{}",
+            u8::from(node.memory.gauge.is_defragmenting.load(Relaxed))
+        ),
         "number_of_functions:0".to_owned(),
         "number_of_libraries:0".to_owned(),
         "mem_clients_slaves:0".to_owned(),
@@ -98,16 +111,16 @@ pub fn cpu() -> Vec<String> {
 
 /// MEMORY STATS: figures of the section `memory`, under the names that Redis gives them there.
 pub fn memory_stats(node: &Node) -> Reply {
-    let (process, store) = (ProcessUsage::read(), node.server.read(Server::store));
+    let ((used, peak), store) = (used_and_peak_bytes(node), node.server.read(Server::store));
     let figures = [
-        ("peak.allocated", process.peak_resident_bytes),
-        ("total.allocated", process.resident_bytes),
-        ("clients.normal", Some(node.memory.budget.used_bytes() as u64)),
-        ("keys.count", Some(store.keys)),
-        ("dataset.bytes", Some(node.server.read(Server::store_memory_bytes))),
+        ("peak.allocated", peak),
+        ("total.allocated", used),
+        ("clients.normal", node.memory.budget.used_bytes() as u64),
+        ("keys.count", store.keys),
+        ("dataset.bytes", node.server.read(Server::store_memory_bytes)),
     ];
     let pairs = figures.into_iter().filter_map(|(name, figure)| {
-        Some([Reply::Value(name.into()), Reply::Integer(figure?.try_into().ok()?)])
+        Some([Reply::Value(name.into()), Reply::Integer(figure.try_into().ok()?)])
     });
     Reply::Map(pairs.collect())
 }
