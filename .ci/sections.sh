@@ -109,11 +109,13 @@ run_external_tools() {
 run_external_clients() {
     external applications/run.py
     check tests/clients/run
+    external failures/slow_start.py
 }
 
 run_external_redis() {
     external redis/differential.py
     external redis/importing.py
+    external redis/lookalikes.py
     external redis/dump.py
     external redis/ports.py
     external redis/released_loads.py --known

@@ -2,6 +2,7 @@
 
 pub mod descriptors;
 pub(crate) mod dry_run;
+mod early_requests;
 pub mod host_names;
 pub(crate) mod inputs;
 pub mod listen;

@@ -1,11 +1,9 @@
 //! Holds the clients that connect while the server is still recovering.
 //!
 //! Most starts take less than a second, and such a client is admitted afterwards without noticing.
-//! During a longer start, a client that has sent a request gets `LOADING` and is disconnected, so
-//! that it can try another server. Nothing has been read from the others, so they can stay.
-//!
-//! A Redis client that looks for the master is disconnected without the error, which Predis and
-//! redis-rb would raise instead of asking the next sentinel.
+//! During a longer start, a client that has sent a request is usually disconnected, so that it can
+//! try another server (`early_requests.rs`). Nothing has been read from the others, so they can
+//! stay.
 
 use std::io::ErrorKind;
 use std::mem;
@@ -14,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
+use super::early_requests::Treatment;
 use super::progress::Progress;
 use crate::kv::reply::{Refused, Reply};
 use crate::node::client::ClientSocket;
@@ -26,6 +25,11 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a refused client has to read its error.
 const LINGER: Duration = Duration::from_secs(1);
+
+/// How long a [`Treatment::Delay`] lasts. By default, ioredis gives up after 20 attempts.
+const DELAY: Duration = Duration::from_secs(5);
+
+const INFO_REPLY: &[u8] = b"$26\r\n# Persistence\r\nloading:1\r\n\r\n";
 
 /// Each waiting client takes a descriptor. Further ones wait in the listen backlog.
 const WAITING_MAX: usize = 512;
@@ -54,7 +58,8 @@ struct State {
 struct Waiting {
     socket: ClientSocket,
     address: SocketAddr,
-    refused_at: Option<Instant>,
+    /// Set once a request has been read and not answered, so that the client cannot be admitted.
+    drop_at: Option<Instant>,
 }
 
 impl StartupGate {
@@ -79,7 +84,7 @@ impl StartupGate {
         let mut state = self.state.lock();
         match &state.admit {
             Some(admit) => admit(socket, address),
-            None => state.waiting.push(Waiting { socket, address, refused_at: None }),
+            None => state.waiting.push(Waiting { socket, address, drop_at: None }),
         }
     }
 
@@ -87,7 +92,7 @@ impl StartupGate {
     pub fn open(&self, admit: Admit) {
         let mut state = self.state.lock();
         for client in mem::take(&mut state.waiting) {
-            if client.refused_at.is_none() {
+            if client.drop_at.is_none() {
                 admit(client.socket, client.address);
             }
         }
@@ -111,7 +116,7 @@ impl StartupGate {
         }
     }
 
-    /// Refuses the client if it has sent a request. Returns whether to keep its socket.
+    /// Answers the client if it has sent a request. Returns whether to keep its socket.
     fn check_client(&self, client: &mut Waiting, now: Instant) -> bool {
         // Unread input would make the system reset the connection and destroy the error.
         let mut input = Vec::new();
@@ -123,31 +128,38 @@ impl StartupGate {
                 Err(error) => break error.kind() == ErrorKind::WouldBlock,
             }
         };
-        match client.refused_at {
-            Some(refused_at) => is_open && now - refused_at < LINGER,
-            None if !input.is_empty() => self.refuse(client, &input, now),
+        match client.drop_at {
+            Some(drop_at) => is_open && now < drop_at,
+            None if !input.is_empty() => self.answer(client, &input, now),
             None => is_open,
         }
     }
 
-    /// Returns whether to keep the socket. These are the first few bytes, so it does not block.
-    fn refuse(&self, client: &mut Waiting, input: &[u8], now: Instant) -> bool {
-        let seconds = (now - self.progress.started).as_secs();
-        let reply = Reply::from(Refused::Loading { doing: self.progress.stage(), seconds });
+    /// Returns whether to keep the socket.
+    fn answer(&self, client: &mut Waiting, input: &[u8], now: Instant) -> bool {
         let mut bytes = Vec::new();
-        Protocol::FALLBACK.encode_into(&reply, &mut bytes);
-        client.refused_at = Some(now);
-        let is_open = looks_for_master(&client.socket, input)
-            || client.socket.send_nonblocking(&bytes).is_ok();
+        match Treatment::of(input, client.socket.is_sentinel) {
+            // A longer input may have lost requests.
+            Treatment::Inform(count) if input.len() < EXAMINED_BYTES => {
+                bytes = INFO_REPLY.repeat(count);
+                return client.socket.send_nonblocking(&bytes).is_ok_and(|it| it == bytes.len());
+            }
+            Treatment::Delay => {
+                client.drop_at = Some(now + DELAY);
+                return true;
+            }
+            Treatment::Disconnect => {}
+            Treatment::Refuse | Treatment::Inform(_) => {
+                let seconds = (now - self.progress.started).as_secs();
+                let reply = Reply::from(Refused::Loading { doing: self.progress.stage(), seconds });
+                Protocol::FALLBACK.encode_into(&reply, &mut bytes);
+            }
+        }
+        client.drop_at = Some(now + LINGER);
+        let is_open = bytes.is_empty() || client.socket.send_nonblocking(&bytes).is_ok();
         client.socket.shut_down(Shutdown::Write);
         is_open
     }
-}
-
-fn looks_for_master(socket: &ClientSocket, input: &[u8]) -> bool {
-    const QUERY: &[u8] = b"\r\nGET-MASTER-ADDR-BY-NAME\r\n";
-    let has_query = input.windows(QUERY.len()).any(|it| it.eq_ignore_ascii_case(QUERY));
-    input.starts_with(b"*") && (socket.is_sentinel || has_query)
 }
 
 #[cfg(test)]
@@ -204,6 +216,21 @@ mod tests {
     }
 
     #[test]
+    fn a_client_that_waits_for_the_end_of_loading_keeps_its_connection() {
+        let (gate, listener) = gate(7);
+        let client = connect(&gate, &listener);
+        (&client).write_all(b"*1\r\n$4\r\ninfo\r\n").expect("it is open");
+        let mut reply = [0; INFO_REPLY.len()];
+        let admitted = thread::scope(|scope| {
+            scope.spawn(|| gate.refuse_requests());
+            let _shown_below = (&client).read_exact(&mut reply);
+            open(&gate)
+        });
+        assert!(reply.ends_with(b"loading:1\r\n\r\n"), "{reply:?}");
+        assert_eq!(admitted.len(), 1);
+    }
+
+    #[test]
     fn a_quick_start_refuses_nothing() {
         let (gate, listener) = gate(0);
         let client = connect(&gate, &listener);
@@ -212,7 +239,7 @@ mod tests {
             let mut state = gate.state.lock();
             state.waiting[0].socket.tcp().peek(&mut [0; 1]).expect("the request arrives");
             gate.check(&mut state, gate.progress.started + GRACE - Duration::from_millis(1));
-            assert_eq!(state.waiting[0].refused_at, None);
+            assert_eq!(state.waiting[0].drop_at, None);
         }
         let admitted = open(&gate);
         assert_eq!(read_line(admitted.try_recv().expect("it was admitted").tcp()), "PING\n");
@@ -233,7 +260,7 @@ mod tests {
             state.waiting.len()
         };
         let now = Instant::now();
-        while remaining(now) > 1 || gate.state.lock().waiting[0].refused_at.is_none() {
+        while remaining(now) > 1 || gate.state.lock().waiting[0].drop_at.is_none() {
             assert!(now.elapsed() < Duration::from_secs(10), "one has left, one is refused");
         }
         (&client).write_all(b"PING\n").expect("the server still reads");
