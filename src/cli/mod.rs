@@ -184,6 +184,9 @@ pub fn run_with_commit(commit: Option<&str>) -> ExitCode {
     }
     let arguments = match Arguments::try_parse() {
         Ok(arguments) => arguments,
+        Err(error) if let Some(text) = explain_redis_flag(&error) => {
+            return Failure::usage(text).report();
+        }
         Err(error) if error.use_stderr() && logger::is_json() => {
             return Failure::usage(error.to_string().trim_end()).report();
         }
@@ -199,6 +202,17 @@ pub fn run_with_commit(commit: Option<&str>) -> ExitCode {
         Ok(code) => exit::code(code),
         Err(failure) => failure.report(),
     }
+}
+
+/// For a flag of `redis-server`, given to a server or without any subcommand.
+fn explain_redis_flag(error: &clap::Error) -> Option<String> {
+    let first = std::env::args_os().nth(1)?;
+    let is_server =
+        first == "serve" || first == "dev" || first.as_encoded_bytes().starts_with(b"-");
+    let is_unknown = is_server && error.kind() == clap::error::ErrorKind::UnknownArgument;
+    let flag = error.get(clap::error::ContextKind::InvalidArg).filter(|_| is_unknown)?.to_string();
+    let advice = crate::config::redis_settings::advice(flag.strip_prefix("--")?)?;
+    Some(format!("unexpected argument {flag:?}, which is a setting of Redis: {advice}"))
 }
 
 fn dispatch(arguments: Arguments, commit: &str) -> Result<i32, Failure> {

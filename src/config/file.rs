@@ -13,7 +13,8 @@ use super::sections::{
 };
 use super::text::{self, Problem, with_lookalike};
 use super::{
-    Auth, Backup, ConfigError, Dashboard, Log, Redis, Tls, is_standard_stream, suggest, values,
+    Auth, Backup, ConfigError, Dashboard, Log, Redis, Tls, is_standard_stream, redis_settings,
+    suggest, values,
 };
 
 /// Thousands of times what a cluster needs. A longer file was given by mistake.
@@ -157,6 +158,7 @@ fn syntax_error(error: &toml::de::Error, text: &str) -> Problem {
     let message = error.message().lines().collect::<Vec<_>>().join("; ");
     let message = message.replace("u64", "a whole number").replace("usize", "a whole number");
     let setting = line.split_once('=').map(|(key, value)| (key.trim(), value.trim()));
+    let first_word = line.split_whitespace().next().unwrap_or_default();
     let problem = match (unknown_key(error.message()), setting) {
         // Whatever else is wrong with this line, its value must not be repeated.
         (_, Some((key, _))) if is_password(key) => {
@@ -168,6 +170,10 @@ fn syntax_error(error: &toml::de::Error, text: &str) -> Problem {
             None if message.starts_with("invalid ") => format!("`{key}`: {message}"),
             None => message,
         },
+        // A line of redis.conf has no equals sign.
+        (None, None) if let Some(advice) = redis_settings::advice(first_word) => {
+            format!("`{first_word}` is a setting of Redis: {advice}")
+        }
         (None, None) if line.trim_start().starts_with([';', '/']) => {
             "a comment starts with #".to_owned()
         }

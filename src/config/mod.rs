@@ -28,6 +28,7 @@ mod overrides;
 mod password;
 mod paths;
 mod places;
+pub(crate) mod redis_settings;
 mod sections;
 mod security;
 pub(crate) mod small_file;

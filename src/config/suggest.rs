@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{
     Auth, Backup, Dashboard, LimitsSection, Log, RaftSection, Redis, StorageSection,
-    TeachingSection, Tls, Tuning,
+    TeachingSection, Tls, Tuning, redis_settings,
 };
 
 /// The known word with the smallest edit distance to `word`, if it is close enough to be a typo.
@@ -84,6 +84,9 @@ pub(super) fn unknown_key(key: &str, valid: &[&str]) -> String {
     let section_of = |key: &str| all.iter().find(|(known, _)| *known == key).map(|(_, it)| it);
     if let Some(section) = section_of(key) {
         return format!("`{key}` is in the wrong place: it belongs in {section}");
+    }
+    if let Some(advice) = redis_settings::advice(key) {
+        return format!("unknown key `{key}`, which is a setting of Redis: {advice}");
     }
     let word = key.to_ascii_lowercase().replace('-', "_");
     let everywhere: Vec<&str> = valid.iter().copied().chain(all.iter().map(|it| it.0)).collect();

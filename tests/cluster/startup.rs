@@ -6,8 +6,8 @@ use std::fs;
 use std::net::TcpListener;
 
 use crate::support::{
-    Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, copy_dir, finish, text, tool,
-    wait_for,
+    Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, copy_dir, finish, says, text,
+    tool, wait_for,
 };
 
 /// During a slow recovery a request is refused, so that its client can try another server. A client
@@ -191,4 +191,34 @@ fn a_port_in_use_is_exit_code_6() {
     let output = cluster.serve_refused(1, &cluster.data(1));
     assert_eq!(output.status.code(), Some(6), "{}", text(&output));
     assert!(text(&output).contains(&address), "no address in: {}", text(&output));
+}
+
+#[test]
+fn a_recovering_server_gives_auth_no_error_and_still_tells_the_tools_why_it_waits() {
+    let cluster = Cluster::prepare_open(1);
+    cluster.init(1);
+    cluster.block_recovery(1);
+    cluster.serve(1);
+    let connect = || Connection::try_open(&cluster.address(1), Protocol::Line, REPLY_TIMEOUT).ok();
+    let mut client = wait_for("the server listens", LEADER_TIMEOUT, connect);
+    client.send("*2\r\n$4\r\nAUTH\r\n$6\r\nsecret\r\n");
+    assert_eq!(client.read_to_end(), "");
+    let status = finish(tool(&["status", &cluster.address(1)]).env("RAFT_PASSWORD", "secret"));
+    assert!(text(&status).contains("LOADING"), "{}", text(&status));
+}
+
+#[test]
+fn a_setting_of_redis_gets_the_same_advice_as_a_flag_in_the_file_and_from_config_set() {
+    let cluster = Cluster::start(1);
+    for (name, advice) in [("maxclients", "`connections`"), ("maxmemory-policy", "never evicts")] {
+        let reply = cluster.client(1).retry(&format!("CONFIG SET {name} 100"));
+        assert!(reply.starts_with("-ERR") && reply.contains(advice), "{reply}");
+        says(&cluster, &format!("--{name} 100"), 2, advice);
+        says(&cluster, &format!("serve --{name}=100"), 2, advice);
+        for line in [format!("{name} = 100"), format!("{name} 100")] {
+            let text = format!("[cluster]\nid = \"c\"\n[limits]\n{line}\n");
+            fs::write(cluster.path().join("other.toml"), text).expect("a writable directory");
+            says(&cluster, "serve --check-config --config other.toml", 3, advice);
+        }
+    }
 }

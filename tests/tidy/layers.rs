@@ -6,10 +6,11 @@ use crate::source::{assert_none, crate_paths, is_within, module_path, shipped_co
 
 /// The paths that each layer may use, besides its own, the limits, the naming of servers and the
 /// text of times. `*` is all. A module belongs to the innermost layer that contains it.
-const LAYERS: [(&str, &[&str]); 33] = [
+const LAYERS: [(&str, &[&str]); 34] = [
     ("config::limits", &[]),
     ("config::naming", &[]),
     ("config::times", &[]),
+    ("config::redis_settings", &[]),
     ("docs", &[]),
     ("server::coverage", &[]),
     ("lab", &["dashboard::Recording", "config::real_path", "raft::types::ServerId"]),
@@ -35,6 +36,7 @@ const LAYERS: [(&str, &[&str]); 33] = [
     (
         "protocol",
         &[
+            "config::redis_settings",
             "kv::access",
             "kv::arity",
             "kv::bytes",
@@ -59,7 +61,7 @@ const LAYERS: [(&str, &[&str]); 33] = [
     ("node::logging", &["raft::event", "raft::types"]),
     ("dashboard", &["raft", "server::gateway::message"]),
     ("config::small_file", &[]),
-    ("config", &["config::small_file"]),
+    ("config", &["config::small_file", "config::redis_settings"]),
     ("transport::tls", &["config::small_file"]),
     ("cli::client", &["transport::tls", "config::Password"]),
     ("cli::bench", &["cli::client", "cli::client::blocking", "cli::client::servers"]),

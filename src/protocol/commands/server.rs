@@ -103,7 +103,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
         help: &[
             "SET changes slowlog-log-slower-than (microseconds; -1 logs nothing) or",
             "slowlog-max-len, on this server and until it restarts. It accepts and ignores the",
-            "encoding thresholds of Redis. All other settings are in cluster.toml.",
+            "encoding thresholds of Redis. The settings of this server are in cluster.toml.",
             "SET maxmemory n makes this server refuse growing writes at n bytes; 0 ends that.",
             "RESETSTAT starts the counters of INFO at zero again.",
             "Example: CONFIG GET *",

@@ -7,6 +7,7 @@
 use super::server::admin;
 use super::{CommandId, Context, Invocation, Parsed, unknown};
 use crate::config::limits::SLOW_ENTRIES_MAX;
+use crate::config::redis_settings;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::commands::is;
 use crate::kv::store::Notifications;
@@ -74,8 +75,10 @@ const TEXT_BYTES_MAX: usize = 128;
 pub(super) fn set(context: &Context<'_>, words: &[Bytes]) -> Parsed<Invocation> {
     let find = |word: &Bytes| {
         names().find(|name| is(word, name)).ok_or_else(|| {
+            let advice = str::from_utf8(word).map(advice).unwrap_or_default();
             let word = unknown::shown(word, context.has_users);
-            let text = format!("Unknown option or number of arguments for CONFIG SET - '{word}'");
+            let text =
+                format!("Unknown option or number of arguments for CONFIG SET - '{word}'{advice}");
             InvalidRequest::Other(text)
         })
     };
@@ -109,6 +112,11 @@ pub(in crate::protocol) fn set_without_right(words: &[Bytes]) -> Option<(Command
         .zip(admin(AdminCommand::Configure(settings)).ok())
 }
 
+/// The end of an error about this setting.
+fn advice(name: &str) -> String {
+    redis_settings::advice(name).map(|advice| format!("; {advice}")).unwrap_or_default()
+}
+
 fn names() -> impl Iterator<Item = &'static str> {
     let ignored = IGNORED_SETTINGS.iter().flat_map(|setting| setting.names).copied();
     let slow_log = [SlowLogSettings::THRESHOLD, SlowLogSettings::ENTRIES_MAX];
@@ -133,7 +141,7 @@ fn set_one(name: &str, value: &[u8], settings: &mut Settings) -> Result<(), Stri
         ignored.retain(|(earlier, _)| *earlier != setting.names[0]);
         ignored.push((setting.names[0], setting.parse(value)?));
     } else if !FIXED_SETTINGS.iter().any(|(fixed, only)| *fixed == name && is(value, only)) {
-        return Err("can't set immutable config; this server's settings are in cluster.toml".into());
+        return Err(format!("can't set immutable config{}", advice(name)));
     }
     Ok(())
 }
