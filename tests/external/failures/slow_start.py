@@ -22,15 +22,15 @@ class SlowStart(unittest.TestCase):
         servers = harness.Servers(harness.binary(), directory, "slow", ports, settings)
         self.addCleanup(servers.kill_all)
         servers.start(1, "--bootstrap")
-        self.assertTrue(harness.wait_for(lambda: "still " in servers.log(1).read_text(), 30))
+        self.assertTrue(harness.wait_for(lambda: "listening" in servers.log(1).read_text(), 30))
         environment = {**os.environ, "NODE_PATH": TARGET / "clients/node/node_modules"}
         clients = []
         for name in ("ioredis-5", "ioredis"):
             command = ["node", PROGRAMS / "slow_start.js", name, str(ports[0]["client"]), *password]
             clients.append(subprocess.Popen(command, env=environment))
             self.addCleanup(clients[-1].kill)
-        # Four attempts that fail at once would take less than this.
-        time.sleep(4)
+        # This outlasts the first second, in which nobody is refused, and four quick attempts.
+        time.sleep(5)
         servers.start(2, "--bootstrap")
         self.assertEqual([client.wait(60) for client in clients], [0, 0])
 
