@@ -217,6 +217,11 @@ fn foreign_protocols_are_disconnected_immediately() {
         ("*0\r\n-ERR", CloseReason::RespSigil, "-ERR protocol: "),
         ("*0\r\n$ nc", CloseReason::RespSigil, "-ERR protocol: "),
         ("*1\n$12\n", CloseReason::RespSigil, "-ERR this line looks like a reply"),
+        ("*3\nSET\nk\n", CloseReason::RespSigil, "-ERR this line looks like a reply"),
+        ("*3\n$ 3\n", CloseReason::RespSigil, "-ERR this line looks like a reply"),
+        ("*2\n*1\n+k\n", CloseReason::RespSigil, "-ERR this line looks like a reply"),
+        ("$-1\r\n", CloseReason::RespSigil, "-ERR protocol: "),
+        ("- item\n", CloseReason::RespSigil, "-ERR protocol: "),
     ] {
         let mut server = Server::default();
         server.receive(input.as_bytes());

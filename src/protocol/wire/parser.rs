@@ -53,6 +53,9 @@ pub struct Parser {
     /// The cause of a line that is too long has been reported, and the close comes next.
     has_explained: bool,
     has_seen_array: bool,
+    /// How many more lines belong to a pasted `*N`. They must look like replies too, or else the
+    /// count was the start of a malformed RESP request, whose values must not run as commands.
+    pasted_lines_due: usize,
 }
 
 /// One result of the parser.
@@ -116,6 +119,7 @@ impl Parser {
             is_lent: false,
             has_explained: false,
             has_seen_array: false,
+            pasted_lines_due: 0,
         }
     }
 
@@ -188,12 +192,26 @@ impl Parser {
                 self.shrink_if_idle();
                 return None;
             };
+            let mut lines_due = 0;
             if self.array.is_none() {
                 if self.buffer[self.start..].starts_with(BYTE_ORDER_MARK) {
                     self.start += BYTE_ORDER_MARK.len();
                     continue;
                 }
-                let is_pasted = !self.has_seen_array && is_pasted(&self.buffer[self.start..])?;
+                let start = match self.has_seen_array {
+                    true => Start::Request,
+                    false => Start::of(&self.buffer[self.start..])?,
+                };
+                match start {
+                    Start::Reply { lines } => {
+                        lines_due = self.pasted_lines_due.saturating_sub(1).saturating_add(lines)
+                    }
+                    _ if self.pasted_lines_due > 0 => {
+                        return Some(self.close(CloseReason::RespSigil, Framing::Array));
+                    }
+                    _ => {}
+                }
+                let is_pasted = start != Start::Request;
                 if !is_pasted && let Some((reason, form)) = reject_first_byte(*first) {
                     return Some(self.close(reason, form));
                 }
@@ -207,7 +225,10 @@ impl Parser {
                 None => self.next_line(),
             };
             match progress {
-                Attempt::Decoded(decoded) => return Some(decoded),
+                Attempt::Decoded(decoded) => {
+                    self.pasted_lines_due = lines_due;
+                    return Some(decoded);
+                }
                 Attempt::Skipped => continue,
                 Attempt::Incomplete => return None,
             }
@@ -434,19 +455,38 @@ enum Attempt {
     Incomplete,
 }
 
-/// Whether the input begins with a shell's prompt or a reply of the line protocol. `None` until
-/// enough has arrived. In RESP, `$` is followed by a number, and a count by CR LF.
-fn is_pasted(input: &[u8]) -> Option<bool> {
-    const COUNT_DIGITS_MAX: usize = 6;
-    Some(match input {
-        [b'+' | b'-' | b':', ..] => true,
-        [b'$', rest @ ..] => !rest.first()?.is_ascii_digit(),
-        [b'*', rest @ ..] => {
-            let digits = rest.iter().take(COUNT_DIGITS_MAX).take_while(|it| it.is_ascii_digit());
-            *rest.get(digits.count())? == b'\n'
-        }
-        _ => false,
-    })
+/// What a line begins with, on a connection that has not spoken RESP.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Start {
+    Request,
+    /// A shell's prompt.
+    Prompt,
+    /// A reply of the line protocol, to which this many further lines belong.
+    Reply {
+        lines: usize,
+    },
+}
+
+impl Start {
+    /// `None` until enough has arrived. In RESP, `$` is followed by a number, and a count by CR LF.
+    fn of(input: &[u8]) -> Option<Start> {
+        const COUNT_DIGITS_MAX: usize = 6;
+        Some(match input {
+            [b'+' | b':' | b'_', ..] => Start::Reply { lines: 0 },
+            [b'-', rest @ ..] if rest.first()?.is_ascii_uppercase() => Start::Reply { lines: 0 },
+            [b'$', rest @ ..] if !matches!(rest.first()?, b'0'..=b'9' | b'-') => Start::Prompt,
+            [b'*', rest @ ..] => {
+                let digits =
+                    rest.iter().take(COUNT_DIGITS_MAX).take_while(|it| it.is_ascii_digit());
+                let lines = digits.clone().fold(0, |sum, it| 10 * sum + usize::from(it - b'0'));
+                match rest.get(digits.count())? {
+                    b'\n' => Start::Reply { lines },
+                    _ => Start::Request,
+                }
+            }
+            _ => Start::Request,
+        })
+    }
 }
 
 /// Rejects a first byte that cannot start a request: other RESP types, or a TLS handshake.
