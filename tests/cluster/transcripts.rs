@@ -168,6 +168,8 @@ fn a_mistake_in_the_arguments_shows_the_usage_only_in_the_line_protocol() {
         ("UNLOCK jobs/nightly :11", "-NOTINT", Some("UNLOCK key token")),
         ("ONCE me 1 INCR", "-ERR", Some("INCR key")),
         ("INCR color", "-NOTINT", None),
+        ("INCRBY color 1", "-NOTINT", None),
+        ("ONCE me 2 DECRBY color 1", "-NOTINT", None),
         ("LPOP color", "-WRONGTYPE", None),
     ] {
         let reply = connection.call(request);

@@ -133,8 +133,9 @@ impl CommandId {
     pub(crate) fn add_usage(self, error: &Error) -> Option<Reply> {
         use InvalidRequest::{Arity, Pairs, Syntax};
         let (spec, message) = (self.spec(), error.line_message());
-        // A script's error is its own, and INCR has no number that could be mistyped.
-        let may_be_mistyped = !spec.is_in(AclCategory::Scripting) && spec.usage != "key";
+        // A script's error is its own. The error of a counter is usually about its stored value.
+        let is_counter = ["INCR", "DECR", "INCRBY", "DECRBY", "ONCE"].contains(&spec.name);
+        let may_be_mistyped = !spec.is_in(AclCategory::Scripting) && !is_counter;
         let is_about_arguments = matches!(error, Error::Invalid(Syntax(_)))
             || ["NOTINT value", "ERR wrong number of arg"].iter().any(|it| message.starts_with(it))
             || message == "ERR syntax error";
@@ -152,7 +153,8 @@ impl CommandId {
         let form =
             forms.find(|(form, _)| !form.is_empty() && form.split(' ').next() == Some(subcommand));
         let usage = form.map_or_else(|| usage(spec), |(form, _)| format!("{command} {form}"));
-        Some(Reply::error(&format!("{message}; usage: {usage}")))
+        // Programs may decode an error as ASCII.
+        Some(Reply::error(&format!("{message}; usage: {}", usage.replace('…', " ..."))))
     }
 }
 
