@@ -122,20 +122,36 @@ fn the_comments_of_the_kubernetes_objects_create_a_secret_that_suits_the_pods() 
     // It returns the ConfigMap if its name is right, and mounts the Secret beside its file.
     const KUBECTL: &str = r#"kubectl() {
         mkdir -p pod
-        if [ "$3" = get ]; then
-            sed '/^---/q' raft.yml | grep -qx "  name: $5"
-            sed -n '/cluster.toml: |$/,/^---/s/^    //p' raft.yml | tee pod/cluster.toml
-        else
-            shift 6; cp "${@#--from-file=}" pod
-        fi
+        case "$3 $4" in
+            'get secret') [ -e pod/password ] ;;
+            'get configmap')
+                sed '/^---/q' raft.yml | grep -qx "  name: $5" &&
+                    sed -n '/cluster.toml: |$/,/^---/s/^    //p' raft.yml | tee pod/cluster.toml ;;
+            'create secret') shift 9; cp "${@#--from-file=}" pod ;;
+            *) cat ;;
+        esac
     }"#;
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let file = generate(directory.path(), "raft.yml", &["kubernetes", "--secure"]);
-    let text = fs::read_to_string(file).expect("a file");
-    let steps = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("#   ")));
-    let check = "raft-server serve --check-config --id 3 --config pod/cluster.toml";
-    let script = format!("exec 2>&1\n{KUBECTL}\n{}\n{check}", steps.join("\n"));
-    assert!(run_script(directory.path(), &script).contains("its certificate is valid until"));
+    let create_secret = |replicas: &str, last: &str| {
+        let arguments = ["kubernetes", "--secure", "--replicas", replicas];
+        let text = fs::read_to_string(generate(directory.path(), "raft.yml", &arguments));
+        let text = text.expect("a file");
+        let steps = Vec::from_iter(text.lines().filter_map(|line| line.strip_prefix("#   ")));
+        run_script(directory.path(), &format!("exec 2>&1\n{KUBECTL}\n{}{last}", steps.join("\n")))
+    };
+    let lasting_files = || {
+        let read = |name| fs::read(directory.path().join("pod").join(name)).expect(name);
+        ["password", "ca.pem", "server-1.pem"].map(read)
+    };
+    let check =
+        |id| format!("\nraft-server serve --check-config --id {id} --config pod/cluster.toml");
+    assert!(create_secret("3", &check(3)).contains("its certificate is valid until"));
+    let before = lasting_files();
+    assert!(create_secret("5", &check(5)).contains("its certificate is valid until"));
+    // In another directory, the lines would create a new CA.
+    fs::remove_file(directory.path().join("ca.key")).expect("the key of the CA");
+    assert!(create_secret("5", " || true").contains("The Secret exists"));
+    assert!(lasting_files() == before);
     assert!(!directory.path().join("pod/ca.key").exists());
     for domain in ["", ".default", ".default.svc", ".default.svc.cluster.local"] {
         let verify = "openssl verify -CAfile ca.pem -verify_hostname raft-server-client";
