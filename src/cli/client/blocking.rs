@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::rejection::{NO_TLS, not_a_server};
 use super::resp::{self, NotAReply, Received};
-use super::stream::{BEFORE_AUTH_REPLY, DURING_HANDSHAKE};
+use super::stream::DURING_HANDSHAKE;
 use super::{Connector, Rejection, Stream};
 use crate::config::limits::BACKUP_READ_BYTES_MAX;
 
@@ -32,13 +32,6 @@ impl Connection {
                 // A server that demands the withheld password has not denied a login.
                 plain.call(&["PING"], HANDSHAKE_TIMEOUT).map_err(|_| error)?;
                 Ok(plain)
-            }
-            // A server that is starting does not answer AUTH, but it tells PING what it is doing.
-            Err(error) if error.to_string().ends_with(BEFORE_AUTH_REPLY) => {
-                let login = connector.login.as_deref().map(|it| it.clone().on_demand().into());
-                let retry =
-                    Connection::open_once(address, &Connector { login, ..connector.clone() });
-                Err(retry.err().filter(|it| Rejection::of(it).is_some()).unwrap_or(error))
             }
             result => result,
         }

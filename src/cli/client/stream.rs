@@ -10,8 +10,6 @@ use super::Login;
 use super::rejection::{Rejection, Remote, not_a_server};
 use crate::transport::tls::Encryption;
 
-pub(super) const BEFORE_AUTH_REPLY: &str = "before it answered AUTH";
-
 /// A reply to AUTH is one short line.
 const AUTH_REPLY_BYTES_MAX: usize = 4096;
 
@@ -141,7 +139,7 @@ impl<S: Read + Write> Stream<S> {
         let mut buffer = [0; 512];
         while !auth.reply.contains(&b'\n') && auth.reply.len() < AUTH_REPLY_BYTES_MAX {
             match self.read(&mut buffer)? {
-                0 => return Err(closed(BEFORE_AUTH_REPLY)),
+                0 => return Err(closed("before it answered AUTH")),
                 count => auth.reply.extend(&buffer[..count]),
             }
         }

@@ -22,7 +22,7 @@ pub enum Treatment {
     /// It is disconnected without a reply, but only after a while. A library that pipelines its
     /// set-up gives up after some attempts, so each should last.
     Delay,
-    /// Each of this many INFO requests gets `loading:1`, and the connection stays.
+    /// Each of this many INFO requests gets `loading:1`, and the connection stays for a while.
     Inform(usize),
 }
 
@@ -52,6 +52,8 @@ impl Treatment {
             _ if is_sentinel_port || looks_for_master => Treatment::Disconnect,
             count if are_all(&["INFO"]) => Treatment::Inform(count),
             2.. if are_all(&SET_UP_COMMANDS) => Treatment::Delay,
+            // The tools of this project log in like this, and their exit code depends on the error.
+            1 if are_all(&["AUTH"]) && requests[0].len() == 3 => Treatment::Refuse,
             1.. if is(&requests[0][0], "AUTH") => Treatment::Disconnect,
             _ => Treatment::Refuse,
         }
@@ -80,6 +82,8 @@ mod tests {
             (resp("INFO; GET a"), Refuse),
             (resp("INFO") + "*1\r\n", Refuse),
             (resp("auth secret"), Disconnect),
+            (resp("AUTH ana secret"), Refuse),
+            (resp("AUTH ana secret; INFO"), Delay),
             (resp("AUTH ana secret; SUBSCRIBE news"), Disconnect),
             (resp("auth secret; select 1; info"), Delay),
             (resp("client SETINFO LIB-NAME ioredis; client SETINFO LIB-VER 5"), Delay),

@@ -26,8 +26,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a refused client has to read its error.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// How long a [`Treatment::Delay`] lasts. By default, ioredis gives up after 20 attempts.
-const DELAY: Duration = Duration::from_secs(5);
+/// How long a client is kept that is setting up its connection. By default, ioredis gives up after
+/// 20 attempts. But behind a proxy, only a new attempt can reach another server.
+const DELAY: Duration = Duration::from_secs(3);
 
 const INFO_REPLY: &[u8] = b"$26\r\n# Persistence\r\nloading:1\r\n\r\n";
 
@@ -60,6 +61,8 @@ struct Waiting {
     address: SocketAddr,
     /// Set once a request has been read and not answered, so that the client cannot be admitted.
     drop_at: Option<Instant>,
+    /// When its first request was read.
+    first_request_at: Option<Instant>,
 }
 
 impl StartupGate {
@@ -84,7 +87,12 @@ impl StartupGate {
         let mut state = self.state.lock();
         match &state.admit {
             Some(admit) => admit(socket, address),
-            None => state.waiting.push(Waiting { socket, address, drop_at: None }),
+            None => state.waiting.push(Waiting {
+                socket,
+                address,
+                drop_at: None,
+                first_request_at: None,
+            }),
         }
     }
 
@@ -111,13 +119,15 @@ impl StartupGate {
 
     fn check(&self, state: &mut State, now: Instant) {
         if now - self.progress.started >= GRACE {
-            state.waiting.retain_mut(|client| self.check_client(client, now));
+            // Clients that are kept must not leave others in the listen backlog.
+            let delay = if state.waiting.len() > WAITING_MAX / 2 { Duration::ZERO } else { DELAY };
+            state.waiting.retain_mut(|client| self.check_client(client, now, delay));
             self.changed.notify_all();
         }
     }
 
     /// Answers the client if it has sent a request. Returns whether to keep its socket.
-    fn check_client(&self, client: &mut Waiting, now: Instant) -> bool {
+    fn check_client(&self, client: &mut Waiting, now: Instant, delay: Duration) -> bool {
         // Unread input would make the system reset the connection and destroy the error.
         let mut input = Vec::new();
         let is_open = loop {
@@ -130,22 +140,28 @@ impl StartupGate {
         };
         match client.drop_at {
             Some(drop_at) => is_open && now < drop_at,
-            None if !input.is_empty() => self.answer(client, &input, now),
+            None if !input.is_empty() => self.answer(client, &input, now, delay),
             None => is_open,
         }
     }
 
     /// Returns whether to keep the socket.
-    fn answer(&self, client: &mut Waiting, input: &[u8], now: Instant) -> bool {
-        let mut bytes = Vec::new();
+    fn answer(&self, client: &mut Waiting, input: &[u8], now: Instant, delay: Duration) -> bool {
+        let (mut bytes, kept_until) =
+            (Vec::new(), *client.first_request_at.get_or_insert(now) + delay);
         match Treatment::of(input, client.socket.is_sentinel) {
             // A longer input may have lost requests.
             Treatment::Inform(count) if input.len() < EXAMINED_BYTES => {
                 bytes = INFO_REPLY.repeat(count);
-                return client.socket.send_nonblocking(&bytes).is_ok_and(|it| it == bytes.len());
+                if now < kept_until {
+                    return client
+                        .socket
+                        .send_nonblocking(&bytes)
+                        .is_ok_and(|it| it == bytes.len());
+                }
             }
             Treatment::Delay => {
-                client.drop_at = Some(now + DELAY);
+                client.drop_at = Some(kept_until);
                 return true;
             }
             Treatment::Disconnect => {}
@@ -228,6 +244,22 @@ mod tests {
         });
         assert!(reply.ends_with(b"loading:1\r\n\r\n"), "{reply:?}");
         assert_eq!(admitted.len(), 1);
+    }
+
+    #[test]
+    fn a_client_that_keeps_asking_is_disconnected_so_that_it_can_try_another_server() {
+        let (gate, listener) = gate(7);
+        let (client, start) = (connect(&gate, &listener), Instant::now());
+        for now in [start, start + DELAY] {
+            (&client).write_all(b"*1\r\n$4\r\ninfo\r\n").expect("it is open");
+            let mut state = gate.state.lock();
+            state.waiting[0].socket.tcp().peek(&mut [0; 1]).expect("the request arrives");
+            gate.check(&mut state, now);
+            assert_eq!(state.waiting[0].drop_at.is_some(), now > start);
+        }
+        let mut replies = Vec::new();
+        (&client).read_to_end(&mut replies).expect("it was not reset");
+        assert_eq!(replies, INFO_REPLY.repeat(2));
     }
 
     #[test]
