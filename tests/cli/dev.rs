@@ -85,6 +85,7 @@ fn a_local_cluster_needs_no_files_reports_a_killed_server_and_keeps_its_data() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_local_cluster_waits_for_a_late_leader_and_says_so() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let settings = "[cluster]\nid = 'late'\n[raft]\nelection_ms = [20000, 24000]\n\

@@ -11,6 +11,7 @@ fn simulate(arguments: &str, page: &Path) -> (Option<i32>, String, String) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_same_seed_gives_the_same_page() {
     let directory = tempfile::tempdir().expect("a directory");
     let [one, other] = ["one.html", "other.html"].map(|name| directory.path().join(name));

@@ -167,6 +167,7 @@ fn fill_writes_every_key_that_is_read() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_timed_run_prints_progress_and_does_not_stop_early() {
     let seconds = a_timed_run(&Cluster::start(1));
     assert!(seconds >= 1.5, "{seconds}");
@@ -200,6 +201,7 @@ fn a_timed_run(cluster: &Cluster) -> f64 {
 /// Writes resume after the leader is killed, and the report shows the outage. A key would be
 /// missing if the tool counted a lost request as done, or if a server lost a write.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_outage_is_survived_and_nothing_acknowledged_is_lost() {
     kill_the_leader_under_load();
 }
@@ -247,6 +249,7 @@ fn wait_for_more_keys(cluster: &Cluster, count: u64) {
 /// A majority is stopped for a known time. Stopped servers neither refuse requests nor close
 /// connections, but the report must still show exactly this outage.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_outage_is_reported_with_its_start_and_length() {
     retry_if_slow(|| {
         let (json, late) = freeze_a_majority_under_load();
@@ -284,6 +287,7 @@ fn freeze_a_majority_under_load() -> (Value, f64) {
 
 /// On Ctrl-C the tool reports what it has measured, or fails if that is nothing.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_signal_ends_the_run_with_a_report() {
     let cluster = Cluster::start(1);
     let run = |options: &str, signal| {
@@ -344,6 +348,7 @@ fn a_cluster_that_dies_midway_is_in_the_report() {
 
 /// With `--to leader`, the clients move to each new leader.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_load_follows_the_leader() {
     let cluster = Cluster::start(3);
     let all_are_at = |server| {
@@ -455,6 +460,7 @@ const LEADER_STATUS: &str = "*15\n+server: 1\n+cluster: c\n+version: 0\n+role: l
 /// After one refusal the clients must return to the leader. Otherwise they would drift to the
 /// followers while the report still says "leader".
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn clients_go_back_to_a_leader_that_has_refused() {
     let writes = Arc::new(AtomicU64::new(0));
     let observed = Arc::clone(&writes);
@@ -496,6 +502,7 @@ fn errors_are_classified_and_invalid_replies_fail_the_run() {
 
 /// The reads validate what the fill has written, and the writes after it.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_workload_writes_its_type_and_reads_it_back() {
     let cluster = Cluster::start(1);
     let address = [cluster.address(cluster.leader())];

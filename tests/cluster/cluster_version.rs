@@ -22,6 +22,7 @@ fn directory_format(cluster: &Cluster, id: usize) -> u32 {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_version_waits_for_a_member_that_has_never_run() {
     let cluster = Cluster::prepare(3);
     (1..=3).for_each(|id| cluster.init(id));

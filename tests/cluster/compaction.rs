@@ -62,6 +62,7 @@ fn segments(cluster: &Cluster, id: usize) -> usize {
 /// S37, S59: servers are killed repeatedly while they write, rename and send snapshots and compact
 /// their logs. Nothing is lost.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn servers_killed_while_they_compact_start_again() {
     let cluster = tiny_cluster(3);
     let load = Load::mixed(&cluster.addresses());
@@ -120,6 +121,7 @@ fn a_server_that_missed_everything_is_sent_a_snapshot() {
 
 /// The segments that the snapshot covers are deleted, and all data is still there.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn recovery_starts_from_the_snapshot() {
     let cluster = tiny_cluster(1);
     let set = |i: u32| format!("SET key{i} value{i}");
@@ -162,6 +164,7 @@ fn recovery_removes_an_obsolete_snapshot_first() {
 /// S72: a snapshot holds everything that decides whether a command executes: cached ONCE replies,
 /// versions and deadlines.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_retry_is_recognized_after_a_snapshot_install() {
     let cluster = tiny_cluster(3);
     let leader = cluster.leader();
@@ -202,6 +205,7 @@ fn a_retry_is_recognized_after_a_snapshot_install() {
 /// S68: the servers restart one at a time, as in an upgrade. Clients of the others see no error,
 /// because a leader transfers leadership before it exits.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_rolling_restart_fails_no_request() {
     let cluster = Cluster::start(3);
     for _ in 0..if wide() { 5 } else { 1 } {
@@ -245,6 +249,7 @@ fn restart_under_load(cluster: &Cluster, id: usize) -> Result<(), String> {
 
 /// diss. §3.10: the chosen server wins in one election. Impossible transfers are refused.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn raft_transfer_moves_leadership() {
     let cluster = Cluster::start_with_stable_leader(3);
     let leader = cluster.leader();
@@ -303,6 +308,7 @@ fn falsify_snapshot(cluster: &Cluster, id: usize) {
 /// A server whose state hash differs from the majority's exits with an error. The others keep
 /// serving.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_diverged_server_exits() {
     // Keep the log, because installing a snapshot would repair the diverged server.
     let cluster = tiny_cluster_keeping(1 << 20, 3);

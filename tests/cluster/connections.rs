@@ -7,6 +7,7 @@ use crate::support::{Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, wait_
 
 /// The session on the first screen of the README, byte for byte.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_readme_transcript_matches() {
     const TRANSCRIPT: &str = "SET color blue\n+OK\nGET color\n+blue\nGET nothing\n_\n\
         CAS color blue \"dark blue\"\n:1\nINCR visits\n:1\nPREFIX c LIMIT 2\n*2\n+color\n\
@@ -26,11 +27,13 @@ fn the_readme_transcript_matches() {
 
 /// S75: ten thousand requests on one connection, followed by a half-close.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_long_pipeline_is_answered_completely_and_in_order() {
     check_long_pipeline(Driver::Blocking);
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_long_pipeline_is_answered_completely_and_in_order_when_polled() {
     check_long_pipeline(Driver::Polling);
 }

@@ -17,6 +17,7 @@ fn shows(entry: &str, command: &str) -> bool {
 /// S63: the log decides whether a key exists. An expired key is gone on all servers without any
 /// client write, and no later leader brings it back.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn expiry_is_consistent_across_servers_and_leaders() {
     let cluster = Cluster::start(3);
     let mut all = connect_to_all(&cluster);
@@ -48,6 +49,7 @@ fn expiry_is_consistent_across_servers_and_leaders() {
 /// After a restart or a pause, a follower receives old entries late. Its clock lags until the
 /// leader appends an entry with the current time.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_returning_follower_reports_the_right_ttl() {
     let cluster = Cluster::start(3);
     let follower = cluster.follower();
@@ -95,6 +97,7 @@ fn a_server_pause_does_not_shorten_a_ttl() {
 /// Caches renew TTLs constantly. The state hash covers each value, but rehashing a large one for
 /// every EXPIRE would block all other clients.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn expire_does_not_rehash_the_value() {
     const EACH: usize = 3000;
     let cluster = Cluster::start(1);
@@ -117,11 +120,13 @@ fn expire_does_not_rehash_the_value() {
 /// Each change arrives once, in log order, on any server. A client can resume from an index without
 /// a gap.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_feed_delivers_every_change_in_order() {
     check_feed(Driver::Blocking);
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_feed_delivers_every_change_in_order_when_polled() {
     check_feed(Driver::Polling);
 }
@@ -177,6 +182,7 @@ fn check_feed(driver: Driver) {
 /// A feed never skips changes silently, and the server does not buffer without bound. A client that
 /// reads too slowly or resumes too late gets an error.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_feed_that_falls_behind_gets_an_error() {
     let cluster = Cluster::prepare(1);
     cluster.limit("feed_history_bytes = 100000");
@@ -217,6 +223,7 @@ fn a_feed_that_falls_behind_gets_an_error() {
 /// A server restarts from a snapshot of the current term and has not heard from a leader. A feed
 /// started now would deliver old changes as new ones.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn feed_is_refused_until_the_commit_index_is_known() {
     let cluster = Cluster::prepare(3);
     cluster.set("storage", "snapshot_entries = 40");
@@ -237,6 +244,7 @@ fn feed_is_refused_until_the_commit_index_is_known() {
 /// STALE is the only read that is not linearizable. WAITINDEX makes it see another connection's
 /// write.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_stale_read_needs_no_majority() {
     let cluster = Cluster::start(3);
     let leader = cluster.leader();
@@ -258,6 +266,7 @@ fn a_stale_read_needs_no_majority() {
 
 /// WATCH also notices a key that was deleted and then set to the same value.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_transaction_is_atomic() {
     let cluster = Cluster::start(3);
     let mut all = connect_to_all(&cluster);
@@ -281,6 +290,7 @@ fn a_transaction_is_atomic() {
 
 /// The retry goes to another server after a leader change.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_retry_with_once_is_applied_once() {
     let cluster = Cluster::start(3);
     let mut all = connect_to_all(&cluster);
@@ -327,6 +337,7 @@ fn a_full_scan_keeps_its_place_in_the_pipeline() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn introspection_commands_report_the_servers_state() {
     let cluster = Cluster::start(3);
     let leader = cluster.leader();

@@ -96,6 +96,7 @@ fn assert_disk_error(cluster: &Cluster, id: usize) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_failed_sync_ends_init_backup_and_restore() {
     let cluster = Cluster::start(1);
     let sync = FailingSync::build();
@@ -117,6 +118,7 @@ fn every_failed_sync_ends_init_backup_and_restore() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_failed_sync_ends_a_starting_server() {
     let cluster = Cluster::prepare(1);
     let sync = FailingSync::build();
@@ -162,6 +164,7 @@ fn a_failed_sync_of_a_snapshot_ends_the_server() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_failed_sync_of_the_known_peers_ends_the_server() {
     let cluster = Cluster::prepare(2);
     (1..=2).for_each(|id| cluster.init(id));

@@ -85,6 +85,7 @@ fn servers_that_die_at_every_start_name_the_entry_and_get_past_it() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_entry_that_a_server_has_died_at_is_skipped_without_force_also_by_a_restore() {
     let cluster = Cluster::prepare(1);
     cluster.limit("entry_memory_bytes = '1GiB'\nentry_time_ms = 60000");
@@ -112,6 +113,7 @@ fn the_entry_that_a_server_has_died_at_is_skipped_without_force_also_by_a_restor
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn mistakes_are_refused_or_stop_the_server_that_disagrees() {
     let cluster = Cluster::start_with_stable_leader(3);
     let leader = cluster.leader();

@@ -34,6 +34,7 @@ fn wait_for_reason(cluster: &Cluster, id: usize, reason: &str) {
 
 /// A follower's client sees only a pause.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn stepdown_causes_an_election() {
     let cluster = Cluster::start(3);
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -49,6 +50,7 @@ fn stepdown_causes_an_election() {
 /// The majority elects a new leader and overwrites a value. The old leader steps down, refuses
 /// requests, and rejoins as a follower.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_partitioned_leader_serves_no_stale_read() {
     let cluster = cluster_with_faults(3);
     let (old, follower) = (cluster.leader(), cluster.follower());
@@ -72,6 +74,7 @@ fn a_partitioned_leader_serves_no_stale_read() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_paused_leader_forwards_to_its_successor() {
     let cluster = cluster_with_faults(3);
     let leader = cluster.leader();
@@ -83,6 +86,7 @@ fn a_paused_leader_forwards_to_its_successor() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_paused_server_still_exits_on_sigterm() {
     let cluster = cluster_with_faults(3);
     let follower = cluster.follower();
@@ -100,6 +104,7 @@ fn a_paused_server_still_exits_on_sigterm() {
 
 /// It keeps serving its clients as a follower.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_leader_with_a_hung_disk_steps_down() {
     let cluster = cluster_with_faults(3);
     let leader = cluster.leader();
@@ -111,6 +116,7 @@ fn a_leader_with_a_hung_disk_steps_down() {
 /// A server whose disk hangs for longer than the request deadline receives no more entries, so it
 /// cannot learn the outcome of a request. It refuses new ones instead.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_with_a_hung_disk_refuses() {
     let cluster = cluster_with_faults(3);
     let old = cluster.leader();
@@ -156,6 +162,7 @@ fn shutdown_answers_all_accepted_requests() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn message_loss_does_not_affect_results() {
     let cluster = cluster_with_faults(3);
     for id in 1..=3 {
@@ -180,6 +187,7 @@ fn fault_is_refused_unless_enabled() {
 
 /// Also checks that EXPLAIN executes nothing.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn why_explains_a_lost_quorum() {
     let cluster = Cluster::start(3);
     assert!(reply(&cluster, 1, "EXPLAIN SET color blue").contains("3. when 2 of 3 servers"));

@@ -101,6 +101,7 @@ impl Site {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn servers_that_forget_to_join_form_no_second_cluster_even_after_a_restart() {
     let site = Site::start(3, &[1]);
     site.list_servers([1, 2, 3]);
@@ -121,6 +122,7 @@ fn servers_that_forget_to_join_form_no_second_cluster_even_after_a_restart() {
 
 /// The new servers have no address for the old one, so only the old one dials.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn new_servers_that_have_elected_a_leader_yield_to_an_old_one_that_dials_them() {
     let site = Site::start(4, &[1]);
     site.kill(1);
@@ -137,6 +139,7 @@ fn new_servers_that_have_elected_a_leader_yield_to_an_old_one_that_dials_them() 
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_reinitialized_majority_does_not_outvote_the_server_that_has_the_data() {
     let site = Site::start(3, &[1, 2, 3]);
     let survivor = site.leader();
@@ -165,6 +168,7 @@ fn a_stale_server_does_not_stop_a_cluster_that_has_data() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn restored_servers_form_no_second_cluster_beside_one_from_the_same_backup() {
     let old = Site::start(1, &[1]);
     let file = old.path().join("backup");
@@ -201,6 +205,7 @@ fn recreate_beside_a_stale_server(count: usize) -> Site {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_stale_server_does_not_stop_new_servers_that_have_replaced_its_majority() {
     let site = recreate_beside_a_stale_server(3);
     site.await_ping(1, "PONG");
@@ -209,6 +214,7 @@ fn a_stale_server_does_not_stop_new_servers_that_have_replaced_its_majority() {
 
 /// For all that the new servers know, servers 3, 4 and 5 still serve.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn only_the_operator_resumes_new_servers_beside_a_cluster_that_may_have_a_majority() {
     let site = recreate_beside_a_stale_server(5);
     site.wait_for_log(1, "all initial members agree, but");
@@ -224,6 +230,7 @@ fn only_the_operator_resumes_new_servers_beside_a_cluster_that_may_have_a_majori
 
 /// Server 3 never meets the first server 1, and learns of it only from a snapshot.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_retired_id_is_refused_by_a_server_that_has_never_met_it() {
     let site = Site::start(3, &[1]);
     site.list_servers([1, 2]);
@@ -249,6 +256,7 @@ fn a_retired_id_is_refused_by_a_server_that_has_never_met_it() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_removed_leader_says_so_until_it_is_added_again() {
     let site = Site::start(3, &[1, 2, 3]);
     let removed = site.leader();
@@ -265,6 +273,7 @@ fn a_removed_leader_says_so_until_it_is_added_again() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_that_was_down_learns_of_its_removal_even_if_no_file_names_it() {
     let site = Site::start(3, &[1, 2, 3]);
     site.kill(3);

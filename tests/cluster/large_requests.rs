@@ -37,6 +37,7 @@ fn largest_request(excess_bytes: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_longest_key_and_value_are_written_through_a_follower() {
     let cluster = Cluster::start(3);
     let (key, value) = ("k".repeat(64 * 1024), "0123456789abcdef".repeat(MIB));

@@ -107,6 +107,7 @@ fn check_server_pause(driver: Driver) {
 /// The server stops reading requests while replies are unread. That time must not count against a
 /// partly received request.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn backpressure_does_not_time_out_a_request() {
     const TIMEOUT: Duration = Duration::from_secs(3);
     /// Far more than the server and the kernel can buffer.
@@ -150,6 +151,7 @@ fn a_request_is_answered_at_its_deadline() {
 /// The store stops growing at its limit, on every server. A server that starts with a full store
 /// still serves reads, and deletions free capacity.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn keys_and_values_take_bounded_memory() {
     const VALUE_BYTES: usize = 1000;
     let cluster = Cluster::prepare(3);
@@ -258,11 +260,13 @@ fn a_reply_above_the_limit_is_an_error() {
 
 /// S76: the server holds back replies beyond the limit until the client reads.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_slow_reader_loses_no_reply() {
     check_slow_reader(Driver::Blocking);
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_slow_reader_loses_no_reply_when_polled() {
     check_slow_reader(Driver::Polling);
 }
@@ -305,6 +309,7 @@ fn pipelined_full_scans_are_answered_in_order() {
 
 /// Replies stop counting as unread once they are sent, even while others are still queued.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn partly_read_replies_free_capacity() {
     const MIB: usize = 1024 * 1024;
     let limits = format!("unread_reply_bytes = {}", 64 * MIB);
@@ -335,6 +340,7 @@ fn partly_read_replies_free_capacity() {
 
 /// S65: surplus clients are refused, so that descriptors remain for the journal and the peers.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn clients_cannot_exhaust_the_descriptors() {
     let cluster = Cluster::prepare(3);
     for id in 1..=3 {
@@ -362,6 +368,7 @@ fn clients_cannot_exhaust_the_descriptors() {
 /// Limits are raised one server at a time, so a follower may forward a larger request than its
 /// leader expects. The leader must reserve disk space for it immediately.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_leader_takes_larger_requests_than_its_own_limit() {
     let cluster = Cluster::prepare(3);
     cluster.set("raft", "election_ms = [3000, 4000]"); // keeps the leader stable

@@ -106,12 +106,14 @@ fn start_with_distant_follower() -> (Cluster, usize, usize) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_command_transfers_leadership_to_the_nearer_follower() {
     let (cluster, _, near) = start_with_distant_follower();
     crate::support::says(&cluster, "leader transfer", 0, &format!("n{near} is the leader"));
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_stopping_leader_hands_over_to_the_nearer_follower() {
     let (cluster, leader, near) = start_with_distant_follower();
     cluster.signal(leader, Signal::TERM);

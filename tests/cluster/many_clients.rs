@@ -22,6 +22,7 @@ fn fill_dedicated_threads(cluster: &Cluster) -> Vec<Connection> {
 /// connection has its own thread.
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn only_the_first_clients_get_a_thread() {
     let cluster = Cluster::start(1);
     let mut clients = Vec::new();
@@ -66,6 +67,7 @@ fn a_feed_skips_other_keys_and_misses_nothing() {
 /// The leader has no client of its own here. If it held forwarded writes back, each batch would
 /// wait half a second to be forwarded again.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn forwarded_writes_do_not_wait_for_a_local_write() {
     const EACH: usize = 100;
     let cluster = Cluster::start(3);
@@ -92,6 +94,7 @@ fn forwarded_writes_do_not_wait_for_a_local_write() {
 /// wake it.
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn many_readers_are_answered_on_one_core() {
     use rustix::thread::{CpuSet, sched_getcpu, sched_setaffinity};
 
@@ -143,6 +146,7 @@ fn coalesced_requests_get_separate_replies() {
 /// One client waits for its WATCH, and another sends a request in two pieces. A third is served
 /// meanwhile.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_waiting_client_blocks_no_other() {
     let cluster = Cluster::prepare(3);
     cluster.init(1);
@@ -189,6 +193,7 @@ fn a_pipeline_of_info_requests_blocks_no_other_client() {
 /// Edge-triggered polling reports the data and the end of the stream as one event. The server must
 /// notice the end even though its read did not fill the buffer.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn requests_that_arrive_with_the_half_close_are_answered() {
     let cluster = Cluster::start(1);
     cluster.leader();
@@ -209,6 +214,7 @@ fn requests_that_arrive_with_the_half_close_are_answered() {
 
 /// Many clients write at once, half of them then wait for a WATCH, and all half-close.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn batching_keeps_each_clients_replies_in_order() {
     let cluster = Cluster::start(1);
     cluster.leader();

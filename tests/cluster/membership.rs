@@ -38,6 +38,7 @@ pub fn change(cluster: &Cluster, command: &str, voters: usize, running: &[usize]
 /// A new server replaces one whose disk is lost, without restarting the others. Afterwards the new
 /// server counts towards the quorum and the lost one does not.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_lost_server_is_replaced() {
     let cluster = three_of_four();
     let lost = cluster.follower();
@@ -85,6 +86,7 @@ fn history_is_linearizable_across_membership_changes() {
 
 /// The log decides who votes, so a server can have a voter that its `cluster.toml` does not name.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_voter_without_an_address_does_not_stop_the_others() {
     let cluster = Cluster::prepare(3);
     (1..=3).for_each(|id| cluster.init(id));

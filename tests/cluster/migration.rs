@@ -115,6 +115,7 @@ fn every_type_survives_every_way_out_and_in() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_difference_is_listed_and_is_corrected_only_if_a_flag_asks() {
     let cluster = filled(Cluster::start(1));
     send(&cluster, &["PEXPIRE list 9999999", "DEL set", "SET ours 1", "SELECT 3", "SET far 1"]);
@@ -132,6 +133,7 @@ fn a_difference_is_listed_and_is_corrected_only_if_a_flag_asks() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn nothing_is_deleted_if_the_source_may_be_incomplete() {
     let (cluster, (redis, url)) = (filled(Cluster::start(1)), stand_in_for_redis());
     succeed(&cluster, &["export", "--to", "set.rdb", "--match", "set"]);
@@ -207,6 +209,7 @@ fn rdb_file(version: &str, items: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_file_that_other_tools_have_reformatted_or_padded_is_imported() {
     let cluster = filled(Cluster::start(1));
     let keys: Vec<Value> = KEYS.lines().map(|it| it.parse().expect("JSON")).collect();
@@ -236,6 +239,7 @@ fn a_file_that_other_tools_have_reformatted_or_padded_is_imported() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_file_that_cannot_be_imported_is_named_and_is_not_called_damaged() {
     let cluster = Cluster::start(1);
     let tar = [&[b'x'; 257][..], b"ustar"].concat();
@@ -286,6 +290,7 @@ fn a_key_with_an_implausible_deadline_is_listed_and_is_not_deleted() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_lock_from_a_running_cluster_gets_a_deadline_or_the_report_warns() {
     let (cluster, (source, url)) = (Cluster::start(1), stand_in_for_redis());
     cluster.wait_until_settled();

@@ -8,6 +8,7 @@ fn connect(cluster: &Cluster) -> Connection {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_listing_that_is_too_large_for_one_reply_is_read_with_a_cursor() {
     let cluster = Cluster::prepare(1);
     cluster.limit("reply_bytes = 4194304");

@@ -55,11 +55,13 @@ fn the_rest_of_a_refused_pipeline_is_refused(driver: Driver) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn nothing_after_a_refusal_is_executed_but_the_retry_is() {
     the_rest_of_a_refused_pipeline_is_refused(Driver::Blocking);
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn nothing_after_a_refusal_is_executed_but_the_retry_is_when_polled() {
     the_rest_of_a_refused_pipeline_is_refused(Driver::Polling);
 }
@@ -199,6 +201,7 @@ fn check(history: &History, lengths: &BTreeMap<&str, usize>) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn pipelined_histories_hold_across_transfers_kills_and_a_lost_majority() {
     let cluster = Cluster::prepare(3);
     cluster.limit("request_deadline_ms = 500");

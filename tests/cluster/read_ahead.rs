@@ -59,6 +59,7 @@ fn send_then_read(cluster: &Cluster, key: &str, count: usize) {
 
 /// The replies exceed `limits.unread_reply_bytes`, and the remaining requests TCP's buffers.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pipeline_beyond_the_limit_on_unread_replies_is_answered() {
     on_both_drivers(256, |cluster, _| send_then_read(cluster, "n", 500));
 }
@@ -105,6 +106,7 @@ fn assert_job_is_available(other: &mut Connection) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_closed_client_loses_no_job_however_much_it_has_queued() {
     on_both_drivers(8, |cluster, other| {
         for &protocol in Protocol::WITH_PROMPT_DISCONNECT {
@@ -131,6 +133,7 @@ fn a_closed_client_loses_no_job_however_much_it_has_queued() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_closed_client_loses_no_job_with_a_command_that_is_still_queued() {
     on_both_drivers(8, |cluster, other| {
         for (protocol, command) in [

@@ -26,6 +26,7 @@ fn by_role(cluster: &Cluster) -> [(usize, String); 3] {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_voter_that_is_down_fails_only_the_checks_that_name_it() {
     let cluster = Cluster::start(3);
     let [(_, leader), (_, follower), (down, down_address)] = &by_role(&cluster);
@@ -44,6 +45,7 @@ fn a_voter_that_is_down_fails_only_the_checks_that_name_it() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_cluster_is_ready_only_with_a_voter_to_spare_whatever_the_file_lists() {
     let cluster = &start(5, 3, 5);
     let listed = cluster.addresses()[..3].join(" ");
@@ -58,6 +60,7 @@ fn the_cluster_is_ready_only_with_a_voter_to_spare_whatever_the_file_lists() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_cluster_is_not_ready_between_the_removal_of_a_server_and_its_replacement() {
     let cluster = &start(3, 3, 3);
     run(cluster, "leader transfer 1", 0);
@@ -80,6 +83,7 @@ fn the_cluster_is_not_ready_between_the_removal_of_a_server_and_its_replacement(
 
 /// Until their election timeouts pass, all three report that all is well.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_leader_that_has_just_been_cut_off_is_not_ready() {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");

@@ -15,6 +15,7 @@ use crate::support::{Cluster, Connection, LEADER_TIMEOUT, Load, let_load_run, wa
 /// S67: under load, the server exits with code 0 within 5 s and loses nothing. It ignores SIGHUP,
 /// which a closing terminal sends.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn sigterm_shuts_a_server_down_gracefully() {
     let cluster = Cluster::start(3);
     let load = Load::mixed(&cluster.addresses());
@@ -41,6 +42,7 @@ fn sigterm_shuts_a_server_down_gracefully() {
 
 /// The leader steps down for lack of a quorum. That must not be mistaken for a completed transfer.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_transfer_to_a_stopped_server_is_logged_as_failed() {
     let cluster = Cluster::start_with_stable_leader(3);
     let leader = cluster.leader();
@@ -60,6 +62,7 @@ fn a_transfer_to_a_stopped_server_is_logged_as_failed() {
 /// The graceful shutdown is stuck here: there is no server to transfer leadership to, and no quorum
 /// for the pending write.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_second_signal_exits_immediately() {
     let cluster = Cluster::start_with_stable_leader(3);
     let leader = cluster.leader();

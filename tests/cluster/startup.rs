@@ -38,6 +38,7 @@ fn a_recovering_server_replies_loading() {
 
 /// S44: a server that lost its disk must not vote again under its old id.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_wiped_data_directory_is_refused_with_instructions() {
     let cluster = Cluster::start(3);
     let victim = cluster.follower();
@@ -70,6 +71,7 @@ fn a_wiped_data_directory_is_refused_with_instructions() {
 /// The old servers refuse a reinitialized one. It must not record them as known peers, or it would
 /// later refuse their successors.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_cluster_can_be_reinitialized_one_host_at_a_time() {
     let cluster = Cluster::start(3);
     assert_eq!(cluster.client(1).retry("INCR n"), ":1");
@@ -93,6 +95,7 @@ fn a_cluster_can_be_reinitialized_one_host_at_a_time() {
 /// S44: a refused server redials ten times a second. Logging each attempt would make the logs
 /// useless.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_refused_server_does_not_fill_the_logs() {
     let cluster = Cluster::start(3);
     let victim = cluster.follower();
@@ -118,6 +121,7 @@ fn a_refused_server_does_not_fill_the_logs() {
 /// S20, S45: a server started on an old copy of its data directory has lost later votes and
 /// entries. Its peers refuse it, however often it restarts.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_copied_data_directory_is_refused() {
     let cluster = Cluster::start(3);
     let victim = cluster.follower();

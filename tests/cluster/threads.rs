@@ -39,6 +39,7 @@ fn an_idle_server_has_at_most_twenty_threads() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_feature_starts_its_threads_only_where_it_is_used() {
     let cluster = Cluster::start_with_stable_leader(3);
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -83,6 +84,7 @@ fn a_wait_times_out_although_the_system_refuses_further_threads() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_server_is_ready_for_logins_once_there_is_a_password() {
     let cluster = Cluster::start_with_stable_leader(3);
     let (leader, follower) = (cluster.leader(), cluster.follower());

@@ -28,6 +28,7 @@ fn assert_time_is_right(client: &mut Connection) {
 
 /// S63: the time for which all servers were down counts for every kind of deadline.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn deadlines_and_time_are_right_after_downtime() {
     let cluster = Cluster::start(3);
     let mut client = Connection::open(&cluster.address(cluster.leader()));

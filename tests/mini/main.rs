@@ -44,6 +44,7 @@ fn the_tests_of_the_packages_that_include_the_core_pass() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn another_crate_depends_on_the_core_alone_as_the_manual_shows() {
     const MANIFEST: &str = r#"
         package = { name = "uses-the-core", edition = "2024" }

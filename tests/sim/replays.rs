@@ -10,6 +10,7 @@ fn events(recording: &Value) -> impl Iterator<Item = &Value> {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn recording_does_not_change_a_run() {
     let options = Options { steps: 500, servers: Some(3), ..Options::default() };
     for seed in [7, bootstrap_seed(7)] {

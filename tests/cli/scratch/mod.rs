@@ -50,6 +50,7 @@ fn the_handout_is_short_and_needs_no_checkout() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_misbehaving_program_is_reported_with_the_line() {
     let directory = tempfile::tempdir().expect("a directory");
     let answering = |fields: &str| {

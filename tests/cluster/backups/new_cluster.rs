@@ -204,6 +204,7 @@ fn small() -> (Cluster, PathBuf) {
 
 /// BACKUP blocks, so the polling thread must run it elsewhere and resume the connection afterwards.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_backup_is_complete_when_polled() {
     let cluster = Cluster::start(1);
     let _idle = Driver::Polling.select(&cluster);
@@ -223,6 +224,7 @@ fn a_backup_is_complete_when_polled() {
 /// Two of three servers are lost permanently. The third server's snapshot and log seed a new
 /// cluster, even though that server has since restarted without a leader.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_surviving_data_directory_restores_a_lost_cluster() {
     let old = Cluster::start(3);
     old.client(1).retry("SET color blue");
@@ -287,6 +289,7 @@ fn a_restored_cluster_reuses_no_index() {
 
 /// S34, S98: the error has a message and an exit code, and no data directory is created.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_invalid_backup_is_refused() {
     let (old, file) = small();
     let whole = fs::read(&file).expect("file access");
@@ -409,6 +412,7 @@ fn a_slow_snapshot_is_requested_again_with_the_same_index() {
 
 /// Without a majority, a server does not know which writes were acknowledged.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_backup_without_a_majority_is_refused() {
     let cluster = Cluster::start(3);
     cluster.client(1).retry("SET color blue");
@@ -451,6 +455,7 @@ fn a_connection_keeps_its_snapshot_open() {
 /// S45: restored and empty servers must not form one cluster. Here the restored ones are the
 /// majority.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_empty_server_does_not_join_restored_ones() {
     let (_old, file) = small();
     let new = Cluster::prepare(3);
@@ -469,6 +474,7 @@ fn an_empty_server_does_not_join_restored_ones() {
 
 /// Here the empty servers are the majority, and the restored one keeps its data.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn restored_data_is_not_replaced_by_empty_servers() {
     let (_old, file) = small();
     let new = Cluster::prepare(3);

@@ -64,6 +64,7 @@ fn lose_disk(cluster: &Cluster, id: usize) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_flushall_is_undone_after_all_disks_are_lost_and_again_in_the_restored_cluster() {
     let cluster = &start(3, "backups");
     let mut seen = 0;
@@ -99,6 +100,7 @@ fn printed_command(output: &str) -> &str {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_host_that_is_restored_after_the_others_have_started_gets_the_same_cluster() {
     let cluster = &start(3, "backups");
     write(cluster, "SET key old");
@@ -142,6 +144,7 @@ fn another_clusters_log_replaces_the_data_only_if_its_backup_is_named() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_that_has_installed_a_snapshot_reports_its_gap_and_takes_a_backup() {
     let cluster = &start(3, "backups-{id}");
     write(cluster, "SET before gap");
@@ -194,6 +197,7 @@ fn archive_three_runs() -> (Cluster, [u64; 3]) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_missing_damaged_torn_or_foreign_file_is_refused_with_the_range_that_can_be_restored() {
     let ((cluster, [first, _, last]), (other, _)) = (archive_three_runs(), archive_three_runs());
     let (cluster, files) = (&cluster, archived_files(&cluster));
@@ -241,6 +245,7 @@ fn entries_that_cannot_be_archived_show_in_the_metrics_and_outlast_a_snapshot() 
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn each_server_restores_its_own_directory_to_a_time_but_to_no_uncommitted_entry() {
     let cluster = &Cluster::start_with_stable_leader(2);
     write(cluster, "SET key value");
@@ -283,6 +288,7 @@ fn each_server_restores_its_own_directory_to_a_time_but_to_no_uncommitted_entry(
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn entries_are_found_by_command_key_and_time_and_shown_in_full_without_secrets() {
     let cluster = &start(1, "backups");
     let set_request = format!(r#"SET user:1 "{}\x1b[2J\n""#, "x".repeat(100));
@@ -317,6 +323,7 @@ fn entries_are_found_by_command_key_and_time_and_shown_in_full_without_secrets()
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_restore_skips_what_the_cluster_has_skipped_or_refuses_if_the_files_disagree() {
     let cluster = &Cluster::prepare(1);
     cluster.enable_http();

@@ -43,6 +43,7 @@ fn assert_refuses_feed(cluster: &Cluster, lost: u64) {
 
 /// One of the two indexes is in the other cluster's past, and one in its future.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn two_clusters_from_one_backup_share_no_index() {
     let old = Cluster::start(1);
     let file = backup(&old);
@@ -115,6 +116,7 @@ fn assert_indexes_agree(cluster: &Cluster, client: &mut Connection) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn versions_rise_from_each_restore_on_new_disks_to_the_next() {
     let cluster = Cluster::start(3);
     let original = backup(&cluster);
@@ -138,6 +140,7 @@ fn versions_rise_from_each_restore_on_new_disks_to_the_next() {
 
 /// The third server never starts, so the usual upgrade would not reach version 7.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_backup_of_cluster_version_6_gets_new_versions_at_each_restore() {
     let snapshots =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats/cluster-6/snapshots");

@@ -54,6 +54,7 @@ fn a_cluster_is_restored_in_place_under_an_id_that_has_never_served() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_survivor_restores_itself_and_the_others_join_it_empty() {
     let cluster = &Cluster::start(2);
     assert_eq!(cluster.client(1).retry("SET k v"), "+OK");
@@ -71,6 +72,7 @@ fn a_survivor_restores_itself_and_the_others_join_it_empty() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_file_that_has_not_followed_the_members_is_noticed_before_anything_is_moved() {
     let cluster = &Cluster::prepare(2);
     let restore = |backup, id| format!("restore {backup} --replace --id {id} --data data-{id}");

@@ -171,6 +171,7 @@ fn a_server_without_backups_says_so_without_a_warning_until_they_are_set_up() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_volume_that_has_gone_is_a_problem_until_it_returns_or_its_record_is_deleted() {
     let cluster = Cluster::prepare(1);
     cluster.set("backup", "directory = \"backups\"\ninterval_s = 1\nkeep = 1");

@@ -35,6 +35,7 @@ fn closed_pipe(command: &mut Command) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_backup_travels_through_pipes() {
     // The paths in [tls] and [auth] would not work with a configuration on standard input.
     let old = Cluster::prepare_open(1);

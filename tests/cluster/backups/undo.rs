@@ -41,6 +41,7 @@ fn flush(cluster: &Cluster, client: &mut Connection) -> i64 {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_flushall_is_undone_and_the_later_writes_are_kept() {
     let (cluster, client) = &mut start();
     write(client, &["SET lost old", "RPUSH both old", "SET lease old EX 9000", "SET unwanted old"]);
@@ -117,6 +118,7 @@ fn intercept(listener: &TcpListener, server: &str, command: &[u8], before: impl 
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_key_that_a_client_creates_during_the_import_is_not_overwritten() {
     let (cluster, client) = &mut start();
     // Enough for a temporary key.
@@ -142,6 +144,7 @@ fn a_key_that_a_client_creates_during_the_import_is_not_overwritten() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_tool_says_so_if_the_keys_do_not_fit_into_its_memory() {
     use std::process::Command;
 
@@ -164,6 +167,7 @@ fn a_tool_says_so_if_the_keys_do_not_fit_into_its_memory() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_log_names_a_user_who_has_since_been_changed_or_deleted() {
     let (cluster, admin) = &mut start();
     let send_as = |user: &str, request: &str| {

@@ -15,6 +15,7 @@ fn register(cluster: &Cluster, key: &str, ttl: Duration) -> i64 {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_outage_longer_than_the_ttl_keeps_the_registry() {
     const TTL: Duration = Duration::from_secs(3);
     let cluster = &Cluster::start(3);
@@ -126,6 +127,7 @@ fn a_holder_repeats_its_lock_at_maxmemory() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_source_that_only_renews_a_lease_counts_as_unchanged_in_an_import() {
     let (source, target) = (&Cluster::start(1), &Cluster::start(1));
     let (lease, mut client) = (grant(source, 1, HOUR_MS), Connection::open(&source.address(1)));

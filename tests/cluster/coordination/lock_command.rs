@@ -81,6 +81,7 @@ impl Drop for Wrapper {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_command_gets_the_token_and_leaves_neither_a_process_nor_a_lease() {
     let cluster = &Cluster::prepare(1);
     cluster.enable_tls("");
@@ -96,6 +97,7 @@ fn the_command_gets_the_token_and_leaves_neither_a_process_nor_a_lease() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn each_outcome_has_its_exit_code() {
     let cluster = &Cluster::start(1);
     let expect = |options: &str, code: i32| {
@@ -121,6 +123,7 @@ fn each_outcome_has_its_exit_code() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_short_job_keeps_its_lock_for_the_time_that_it_asks_for() {
     let cluster = &Cluster::start(1);
     let first = Wrapper::start(cluster, "--hold-at-least 1h", "echo $$; exit 7");
@@ -135,6 +138,7 @@ fn a_short_job_keeps_its_lock_for_the_time_that_it_asks_for() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_command_is_stopped_when_its_lock_is_taken_away() {
     let cluster = &Cluster::start(1);
     for request in ["DEL job", "LEASE REVOKE id", "SET job other"] {
@@ -171,12 +175,14 @@ fn exit_code_after(disturb: impl FnOnce(&Cluster, usize, &Wrapper)) -> Option<i3
 
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_command_dies_before_its_lease_if_no_server_answers() {
     assert_eq!(exit_code_after(|cluster, server, _| cluster.pause(server)), Some(13));
 }
 
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_command_dies_before_its_lease_if_the_wrapper_is_stopped() {
     assert_eq!(exit_code_after(|_, _, wrapper| wrapper.signal(Signal::STOP)), Some(13));
 }
@@ -265,6 +271,7 @@ fn a_user_who_is_no_administrator_tries_other_members_only_without_a_proxy() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_holder_outlasts_a_frozen_server_behind_one_address() {
     let cluster = &Cluster::start_with_stable_leader(3);
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -281,6 +288,7 @@ fn the_holder_outlasts_a_frozen_server_behind_one_address() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_waiter_whose_lock_has_passed_during_a_pause_waits_again() {
     let cluster = &Cluster::start(1);
     let mut client = cluster.client(1);
@@ -329,6 +337,7 @@ fn the_watchdog_outlasts_a_signal_for_all_processes_of_its_name() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_holder_and_a_waiter_follow_the_cluster_to_new_addresses() {
     let cluster = &member::start(1, 1, 2);
     let mut holder = Wrapper::start(cluster, "--ttl 60", "echo first; read line");

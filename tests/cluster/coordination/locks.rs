@@ -14,6 +14,7 @@ fn enqueue(cluster: &Cluster, id: usize, lease: i64) -> Connection {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn waiters_are_served_in_order_and_keep_their_places_when_their_server_dies() {
     let cluster = &Cluster::start_with_stable_leader(3);
     let (leader, dying) = (cluster.leader(), cluster.follower());
@@ -91,6 +92,7 @@ fn the_monitor_and_the_log_search_know_the_commands_that_clients_send() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_waiter_loses_its_place_with_the_right_to_the_lock() {
     let cluster = &Cluster::prepare(1);
     cluster.enable_password("");

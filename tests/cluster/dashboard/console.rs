@@ -8,6 +8,7 @@ use super::api::json_of;
 use crate::support::{Cluster, LEADER_TIMEOUT, wait_for};
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_console_gets_the_replies_of_the_client_port() {
     let cluster = Cluster::prepare(1);
     cluster.enable_http();

@@ -88,6 +88,7 @@ fn a_secure_cluster_is_paused_and_crashed_and_keeps_its_writes() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn links_and_slow_motion_outlast_a_crash_and_a_kill() {
     let cluster = teaching(Cluster::prepare(3));
     for wrong in ["CUT 1 9", "ISOLATE 9", "CRASH 9", "ON 9 PAUSE", "RESTART 9"] {

@@ -49,6 +49,7 @@ fn until_shown(api: &Api, expected: &[Option<&[&str]>]) -> Value {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn each_server_shows_its_own_first_keys_within_the_limits() {
     let cluster = start(Cluster::prepare_open(3));
     let (api, long) = (cluster.api(1), "x".repeat(64));
@@ -73,6 +74,7 @@ fn each_server_shows_its_own_first_keys_within_the_limits() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_user_sees_only_what_scan_and_get_would_show_it() {
     let cluster = Cluster::prepare_open(2);
     cluster.enable_tls("");

@@ -126,6 +126,7 @@ fn admin_commands_need_this_host_and_the_dashboard_can_be_turned_off() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_secure_server_demands_what_its_client_port_does() {
     let cluster = Cluster::prepare(1);
     cluster.enable_http();

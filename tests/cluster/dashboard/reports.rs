@@ -102,6 +102,7 @@ fn clock_entries_have_their_own_name_and_are_reported_as_one_run() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn one_server_reports_on_all_through_writes_and_failures() {
     let cluster = start(Cluster::prepare_open(3));
     assert_eq!(cluster.client(2).retry("SET early 1"), "+OK");
@@ -245,6 +246,7 @@ fn with_passwords_a_plain_peer_port_gives_out_no_contents() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_plain_peer_port_follows_the_rights_of_the_default_user_and_the_dashboard_setting() {
     let cluster = start(Cluster::prepare_open(3));
     assert_eq!(cluster.client(1).retry("ACL SETUSER reader on nopass ~* +@all"), "+OK");

@@ -75,6 +75,7 @@ fn initial_needs_the_right_to_the_prefix_and_excludes_from() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn concurrent_writes_are_neither_missed_nor_repeated_on_any_server() {
     const LAST: i64 = 300;
     let cluster = Cluster::start_with_stable_leader(3);
@@ -113,6 +114,7 @@ fn a_follower_that_lacks_a_write_refuses_instead_of_sending_old_keys() {
 
 /// The keys are far more than the sockets hold.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_slow_client_gets_the_keys_of_one_moment_before_any_index_to_resume_from() {
     for driver in [Driver::Blocking, Driver::Polling] {
         let cluster = Cluster::start(1);

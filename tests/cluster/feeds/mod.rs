@@ -53,6 +53,7 @@ fn connections(operator: &mut Connection) -> usize {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_quiet_feed_resumes_on_every_server_after_snapshots_and_restarts() {
     let cluster = Cluster::start(3);
     let mut writer = cluster.client(2);
@@ -177,6 +178,7 @@ fn a_subscriber_gets_the_same_feed_in_resp2() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_subscriber_needs_the_rights_of_the_feed_and_none_to_its_channel() {
     let cluster = Cluster::prepare_open(1);
     cluster.enable_password("");
@@ -198,6 +200,7 @@ fn a_subscriber_needs_the_rights_of_the_feed_and_none_to_its_channel() {
 
 /// The watchers at the majority sit through an election, and through a transfer.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_feed_ends_where_the_server_is_cut_off_and_nowhere_else() {
     let cluster = cluster_with_faults();
     let old = cluster.leader();
@@ -226,6 +229,7 @@ fn a_feed_ends_where_the_server_is_cut_off_and_nowhere_else() {
 
 /// The follower hears every heartbeat. It gets no more entries once its window is full.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_feed_ends_where_the_server_is_stuck_behind() {
     let cluster = cluster_with_faults();
     let stuck = cluster.follower();
@@ -329,6 +333,7 @@ fn ten_thousand_watchers_cost_no_threads_little_memory_and_nothing_per_write() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_idle_server_drops_the_changes_of_compacted_entries() {
     let cluster = Cluster::prepare(1);
     cluster.set("storage", "log_tail_bytes = 0");

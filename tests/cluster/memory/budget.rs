@@ -137,24 +137,28 @@ fn large_transaction() -> String {
 
 /// S86
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn half_sent_requests_share_one_budget() {
     let request = large_request();
     Server::start().survives(40, &request[..request.len() - 10], |_| {});
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn queued_transactions_share_one_budget() {
     Server::start().survives(100, &large_transaction(), |_| {});
 }
 
 /// A reservation for one command would let all clients begin, and then wait for each other.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn transactions_of_many_short_commands_share_one_budget() {
     let command = resp(&format!("SET k {}", "v".repeat(10_000)));
     Server::start().survives(200, &(resp("MULTI") + &command.repeat(100)), |_| {});
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn watched_keys_share_one_budget() {
     let keys: String = (0..900).map(|number| format!(" {number:01000}")).collect();
     Server::start().survives(100, &resp(&format!("WATCH{keys}")), |_| {});
@@ -162,6 +166,7 @@ fn watched_keys_share_one_budget() {
 
 /// S76: each of these replies is a copy.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn unread_replies_share_one_budget() {
     let mut server = Server::start();
     server.set("big", MIB);
@@ -170,6 +175,7 @@ fn unread_replies_share_one_budget() {
 
 /// S76
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn replies_behind_a_pending_one_share_one_budget() {
     let mut server = Server::start();
     server.set("big", MIB);
@@ -181,6 +187,7 @@ fn replies_behind_a_pending_one_share_one_budget() {
 
 /// S76
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn unread_changes_share_one_budget() {
     Server::start().survives(100, &(resp("HELLO 3") + &resp("FEED big")), |server| {
         wait_for("all feeds have begun", REPLY_TIMEOUT, || {
@@ -219,6 +226,7 @@ fn unread_replies_with_the_same_value_take_its_memory_once() {
 
 /// S85
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn idle_connections_keep_nothing_of_a_large_request() {
     let mut server = Server::start();
     let mut clients: Vec<Connection> = (0..80).map(|_| open(&server.cluster)).collect();
@@ -234,6 +242,7 @@ fn idle_connections_keep_nothing_of_a_large_request() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn clients_that_together_send_more_than_the_budget_all_succeed() {
     let (request, transaction) = (large_request(), large_transaction() + &resp("DISCARD"));
     let mut server = Server::start();
@@ -247,6 +256,7 @@ fn clients_that_together_send_more_than_the_budget_all_succeed() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn clients_that_together_read_more_than_the_budget_all_succeed() {
     let mut server = Server::start();
     server.set("big", MIB);

@@ -44,6 +44,7 @@ fn a_server_without_a_block_is_started_in_the_style_of_the_others() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_commands_in_refusals_change_a_members_role_and_bring_it_back() {
     let cluster = &start(1, 2, 2);
     let follow = |line: &str, words: &str| run(cluster, advice(&run(cluster, line, 10), words), 0);
@@ -71,6 +72,7 @@ fn the_commands_in_refusals_change_a_members_role_and_bring_it_back() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_leader_that_still_replays_its_log_gives_no_advice_about_a_removed_server() {
     let cluster = &start(1, 2, 2);
     run(cluster, "member add 2 --learner --no-wait", 0);

@@ -30,6 +30,7 @@ fn assert_both_refuse(cluster: &Cluster, options: &str, code: i32, words: &str) 
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_unusable_password_or_certificate_is_refused_before_a_cluster_is_founded() {
     let cluster = Cluster::prepare_open(1);
     cluster.enable_tls("");
@@ -60,6 +61,7 @@ fn an_unusable_password_or_certificate_is_refused_before_a_cluster_is_founded() 
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_password_file_is_needed_only_until_the_server_has_stored_a_password() {
     let cluster = Cluster::prepare_open(1);
     cluster.enable_password("");

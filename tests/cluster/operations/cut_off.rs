@@ -75,16 +75,19 @@ fn only_applications_are_sent_away(driver: Driver) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_cut_off_server_answers_and_then_closes_only_its_redis_clients() {
     only_applications_are_sent_away(Driver::Blocking);
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_cut_off_server_answers_and_then_closes_only_its_redis_clients_when_polled() {
     only_applications_are_sent_away(Driver::Polling);
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_whose_disk_hangs_sends_its_redis_clients_away() {
     let cluster = &crate::feeds::cluster_with_faults();
     let id = cluster.leader();
@@ -125,6 +128,7 @@ fn a_server_that_still_waits_for_an_election_accepts_writes_as_a_master() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_removed_server_sends_its_redis_clients_away() {
     let cluster = &Cluster::start(2);
     let mut listener = after_request(cluster, 2, "SUBSCRIBE +switch-master");

@@ -41,6 +41,7 @@ pub fn addresses(cluster: &Cluster, id: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_lost_disk_takes_one_command_and_one_start_and_the_majority_is_never_at_risk() {
     let cluster = &start(3, 3, 3);
     assert_eq!(cluster.client(1).retry("SET k v"), "+OK");
@@ -88,6 +89,7 @@ fn a_lost_disk_takes_one_command_and_one_start_and_the_majority_is_never_at_risk
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn servers_are_added_moved_and_removed_without_editing_the_file() {
     let cluster = &start(1, 2, 4);
     assert_eq!(cluster.client(1).retry("SET k v"), "+OK");

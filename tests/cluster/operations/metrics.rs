@@ -56,6 +56,7 @@ fn every_request_is_counted_once_under_its_command_and_outcome() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn readiness_and_metrics_follow_a_cluster_through_failures() {
     let cluster = Cluster::prepare(3);
     cluster.enable_http();

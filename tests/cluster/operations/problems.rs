@@ -29,6 +29,7 @@ pub fn advised_command(problem: &Value) -> &str {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_view_shows_a_full_store_until_keys_are_deleted() {
     let cluster = &Cluster::prepare_open(1);
     cluster.enable_http();
@@ -66,6 +67,7 @@ fn every_view_shows_a_full_store_until_keys_are_deleted() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_frozen_follower_is_silent_for_the_leader_and_for_the_other_follower() {
     let cluster = &Cluster::prepare(3);
     cluster.enable_http();
@@ -116,6 +118,7 @@ fn status_names_an_expensive_script_and_a_slow_or_hung_disk() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_advice_about_connections_and_authentication_works() {
     let cluster = &Cluster::prepare(1);
     cluster.enable_password("");
@@ -157,6 +160,7 @@ fn a_certificate_from_another_host_is_a_problem_until_it_is_renewed() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_advice_about_certificates_works() {
     let cluster = &Cluster::prepare_open(1);
     cluster.replace_section("tls", Some("peers = \"optional\"\nclients = \"optional\""));
@@ -174,6 +178,7 @@ fn the_advice_about_certificates_works() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn wait_ready_passes_after_each_restart_that_turns_tls_on() {
     let cluster = &Cluster::prepare_open(2);
     cluster.start_all();

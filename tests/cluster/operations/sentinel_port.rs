@@ -55,6 +55,7 @@ fn await_others(cluster: &Cluster, address: &str, expected: &[&String]) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_port_is_a_sentinel_and_nothing_else_under_the_rules_of_the_client_port() {
     let cluster = &Cluster::prepare_open(2);
     let [one, two] = [1, 2].map(|id| add_sentinel(cluster, id));

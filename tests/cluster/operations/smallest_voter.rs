@@ -71,6 +71,7 @@ fn a_large_leader_refuses_writes_at_a_small_voters_limit_until_that_voter_has_mo
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_small_voter_counts_while_it_is_down_and_until_it_is_removed() {
     let cluster = &with_small_voter();
     cluster.kill(3);

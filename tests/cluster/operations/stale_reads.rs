@@ -38,6 +38,7 @@ fn a_restarted_server_has_its_keys_or_refuses_and_then_needs_no_majority_again()
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_replaced_read_replica_does_not_show_its_empty_store() {
     let cluster = &start(1, 1, 2);
     add_replica(cluster, 2);

@@ -49,6 +49,7 @@ fn contents(directory: &Path) -> Vec<u8> {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn passwords_are_checked_and_appear_nowhere() {
     let cluster = cluster_with_password(1, "");
     cluster.init(1);
@@ -96,6 +97,7 @@ fn passwords_are_checked_and_appear_nowhere() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_password_file_matters_only_at_first_and_a_lost_password_can_be_reset() {
     let cluster = cluster_with_password(1, "");
     cluster.init(1);
@@ -151,6 +153,7 @@ fn turning_authentication_on_spares_only_the_connection_that_does_it() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn connections_that_do_not_authenticate_keep_no_user_out() {
     let cluster = cluster_with_password(1, "timeout_ms = 600000");
     cluster.limit("connections = 16");
@@ -173,6 +176,7 @@ fn connections_that_do_not_authenticate_keep_no_user_out() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_flood_of_guesses_is_throttled_and_locks_nobody_out() {
     const GUESSERS: usize = 32;
     let cluster = cluster_with_password(1, "");

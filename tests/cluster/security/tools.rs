@@ -55,6 +55,7 @@ fn start_with_files_from_certs(count: usize, tls: &str) -> Cluster {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_tools_work_with_tls_and_a_password_and_say_why_they_are_denied() {
     let cluster = start_with_files_from_certs(1, "");
     let tls = "--cacert tls/ca.pem";

@@ -8,6 +8,7 @@ fn long_key(number: usize) -> String {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_table_and_the_unread_invalidations_are_bounded() {
     let cluster = Cluster::prepare(1);
     // On a busy machine, the pipeline of scripts can take longer than the usual deadline.
@@ -35,6 +36,7 @@ fn the_table_and_the_unread_invalidations_are_bounded() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_script_that_reads_too_many_keys_invalidates_the_whole_cache() {
     // On a busy machine, the script can take longer than the usual deadline.
     let cluster = Cluster::prepare(1);
@@ -48,6 +50,7 @@ fn a_script_that_reads_too_many_keys_invalidates_the_whole_cache() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_that_installs_a_snapshot_invalidates_everything() {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");
@@ -70,6 +73,7 @@ fn a_server_that_installs_a_snapshot_invalidates_everything() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_that_is_cut_off_empties_the_caches_and_closes_their_connections() {
     let cluster = Cluster::prepare(3);
     cluster.limit("request_deadline_ms = 1500");

@@ -4,6 +4,7 @@ use super::{ALL, Client, invalidations, single_server};
 use crate::support::{Cluster, REPLY_TIMEOUT, wait_for};
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_write_at_another_server_invalidates_a_key_of_any_type_once() {
     let cluster = Cluster::start_with_stable_leader(3);
     let mut writer = Client::resp2(&cluster, cluster.leader());
@@ -67,6 +68,7 @@ fn client_caching_applies_to_the_next_command_or_transaction() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn noloop_leaves_out_own_writes_but_not_expiry() {
     let (cluster, mut writer) = single_server();
     let mut reader = Client::tracking(&cluster, 1, "NOLOOP");
@@ -180,6 +182,7 @@ fn invalid_options_change_nothing_and_valid_ones_are_reported() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_revocation_hides_the_keys_of_later_entries_in_the_same_batch() {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");

@@ -55,6 +55,7 @@ fn a_read_that_has_waited_is_invalidated_after_its_reply() {
 
 /// A value that differs from the cached one proves that an invalidation was early, late or lost.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_value_never_changes_without_an_invalidation_in_between() {
     let cluster = Cluster::start(1);
     for driver in [Driver::Blocking, Driver::Polling] {

@@ -151,6 +151,7 @@ fn memory(cluster: &Cluster) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn waiters_at_every_server_outlast_the_leader_and_share_the_elements() {
     const EACH: usize = 10;
     let cluster = Cluster::start(3);

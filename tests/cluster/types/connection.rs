@@ -18,6 +18,7 @@ fn expect(client: &mut Connection, script: &[(&str, &str)]) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn calls_wait_for_every_member_and_wait_counts_the_copies() {
     let cluster = Cluster::prepare(3);
     (1..=3).for_each(|id| cluster.init(id));

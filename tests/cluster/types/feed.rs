@@ -3,6 +3,7 @@
 use crate::support::{Cluster, Connection};
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_feed_reports_every_type_in_its_own_database() {
     let cluster = Cluster::start(1);
     let open = || Connection::open(&cluster.address(1));

@@ -37,6 +37,7 @@ fn await_subscribers(connection: &mut Connection, channel: &str, count: usize) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_server_delivers_in_order_and_counts_all_subscribers() {
     let cluster = Cluster::start(3);
     let (leader, follower) = (cluster.leader(), cluster.follower());

@@ -55,6 +55,7 @@ fn reset(client: Connection) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn an_element_never_returns_after_another_request_or_an_orderly_close() {
     for driver in [Driver::Blocking, Driver::Polling] {
         let cluster = start(1);
@@ -96,6 +97,7 @@ fn an_element_never_returns_after_another_request_or_an_orderly_close() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_reset_returns_the_element_despite_requests_from_before_the_reply() {
     for driver in [Driver::Blocking, Driver::Polling] {
         let cluster = start(1);
@@ -191,6 +193,7 @@ fn the_resets_of_a_finished_job_do_not_count_against_an_equal_job() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_close_during_a_transfer_of_leadership_is_a_receipt() {
     const WORKERS: usize = 30;
     let cluster = start(3);
@@ -235,6 +238,7 @@ fn an_element_returns_if_its_client_has_left_before_the_reply() {
 /// The client's window is closed, so the reply stays in the server's kernel.
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_later_request_does_not_confirm_a_reply_that_has_not_arrived() {
     use crate::support::Protocol;
 
@@ -269,6 +273,7 @@ fn a_later_request_does_not_confirm_a_reply_that_has_not_arrived() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_unconfirmed_pops_of_a_dead_server_go_to_other_workers() {
     let cluster = start(3);
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -291,6 +296,7 @@ fn the_unconfirmed_pops_of_a_dead_server_go_to_other_workers() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pop_that_commits_after_its_client_got_unknown_is_undone() {
     let cluster = start(2);
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -307,6 +313,7 @@ fn a_pop_that_commits_after_its_client_got_unknown_is_undone() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_graceful_stop_confirms_what_its_clients_have_received() {
     let cluster = start(3);
     let (leader, follower) = (cluster.leader(), cluster.follower());
@@ -321,6 +328,7 @@ fn a_graceful_stop_confirms_what_its_clients_have_received() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_graceful_stop_repeats_no_job_of_a_netcat_worker() {
     const JOBS: usize = 5000;
     let cluster = &Cluster::start_with_stable_leader(3);

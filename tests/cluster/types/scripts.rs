@@ -15,6 +15,7 @@ fn expect(client: &mut Connection, lines: &str, expected: &str) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_script_runs_at_any_server_with_the_rights_of_its_user() {
     let cluster = Cluster::prepare(3);
     cluster.limit("store_bytes = 1000000");

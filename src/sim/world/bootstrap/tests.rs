@@ -56,6 +56,7 @@ fn damaged_servers_rejoin_only_if_the_others_are_a_majority() {
 /// The only voter commits a new user in the first run and a SET in the second. It first applies
 /// that entry while it restarts.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_checkers_see_entries_that_only_a_restart_applies() {
     for seed in [bootstrap_seed(393), 1200] {
         let mut world = World::of(Scenario::draw(seed, None, Kinds::ALL), Trace::off());

@@ -22,6 +22,7 @@ fn the_lock_is_held_until_a_process_that_outlasts_the_command_has_finished() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_job_whose_last_process_must_be_stopped_is_no_success() {
     let (code, text) = run(&Cluster::start(1), "--linger 5", "sleep 60 &");
     assert!(code == Some(13) && text.contains("waiting up to 5s"), "{text}");
@@ -53,6 +54,7 @@ fn a_job_whose_last_process_is_interrupted_is_no_success() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_job_under_two_locks_gets_a_signal_once() {
     let cluster = &Cluster::start(1);
     let job = "trap 'echo term' TERM; echo started; until read line; do :; done";
@@ -78,6 +80,7 @@ fn a_child_from_before_the_command_is_no_part_of_the_job() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "finding other groups needs /proc")]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_process_in_another_group_or_session_does_not_outlive_the_lock() {
     let cluster = &Cluster::start(1);
     let step = "sh -c 'echo started; exec sleep 600'";
@@ -130,6 +133,7 @@ fn a_command_under_setsid_is_named_unless_setsid_waits_for_it() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "finding other groups needs /proc")]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_daemon_survives_whatever_ends_the_rest_of_the_job() {
     let cluster = &Cluster::start(1);
     let script = "echo $(setsid -f sh -c 'echo $$; exec sleep 60 >&- 2>&-'); \

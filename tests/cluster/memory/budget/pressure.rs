@@ -65,6 +65,7 @@ fn next_change(feed: &mut Connection) -> String {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn small_requests_and_feeds_go_on_while_the_budget_is_exceeded() {
     on_both_drivers("unread_reply_bytes = 67108864", |server| {
         let mut feed = Connection::open(&server.cluster.address(1));
@@ -102,6 +103,7 @@ fn small_requests_and_feeds_go_on_while_the_budget_is_exceeded() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_request_that_gets_no_memory_is_refused_by_its_deadline_and_evicts_no_bystander() {
     on_both_drivers("unread_reply_bytes = 67108864\nrequest_deadline_ms = 2000", |server| {
         let [mut idle, mut parsed, mut partial] = [(); 3].map(|()| open(&server.cluster));
@@ -153,6 +155,7 @@ fn a_blocked_client_is_not_evicted_while_it_waits_for_the_log() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_lone_pipeline_of_long_values_stays_near_the_budget_and_may_pause() {
     on_both_drivers("", |server| {
         let mut client = open(&server.cluster);
@@ -167,6 +170,7 @@ fn a_lone_pipeline_of_long_values_stays_near_the_budget_and_may_pause() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn unread_replies_with_overwritten_values_share_one_budget() {
     let mut server = Server::start();
     let request = resp("GET big").repeat(32);

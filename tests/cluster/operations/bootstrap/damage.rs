@@ -81,6 +81,7 @@ fn flip_first_key(data: &Path) {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_with_a_flipped_bit_keeps_its_files_and_rejoins_only_once() {
     let (cluster, mut keys) = cluster_with_keys();
     heal(&cluster, &mut keys, 1, flip_first_key);
@@ -127,6 +128,7 @@ fn every_kind_of_damage_heals_and_no_copy_is_overwritten() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_damaged_majority_keeps_its_files_in_place_until_one_is_repaired() {
     let (cluster, mut keys) = cluster_with_keys();
     let leader = cluster.leader();
@@ -171,6 +173,7 @@ fn a_server_with_a_vanished_journal_fails_wait_ready_until_the_advice_is_followe
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_scrub_reports_damaged_files_of_a_running_server_and_no_compacted_ones() {
     let cluster = Cluster::prepare(3);
     cluster.enable_http();

@@ -82,6 +82,7 @@ fn a_running_server_keeps_what_a_rolled_back_majority_has_lost() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_restarted_server_installs_no_snapshot_over_what_a_rolled_back_majority_has_lost() {
     let cluster = Cluster::prepare(3);
     cluster.set("storage", "log_tail_bytes = 0");
@@ -104,6 +105,7 @@ fn a_restarted_server_installs_no_snapshot_over_what_a_rolled_back_majority_has_
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_damaged_server_keeps_what_a_rolled_back_majority_has_lost() {
     let cluster = Cluster::start(3);
     let keys = copy_and_write(&cluster, &[2, 3]);
@@ -111,6 +113,7 @@ fn a_damaged_server_keeps_what_a_rolled_back_majority_has_lost() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_damaged_server_notices_that_a_rolled_back_majority_uses_a_term_again() {
     let cluster = Cluster::start(3);
     let mut keys = copy_and_write(&cluster, &[2, 3]);

@@ -79,6 +79,7 @@ fn a_monitor_that_loses_its_right_sees_nothing_more() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn monitors_are_limited_in_number_and_in_backlog() {
     let cluster = Cluster::start(1);
     let mut monitors: Vec<_> = (0..32).map(|_| monitor(open(&cluster))).collect();

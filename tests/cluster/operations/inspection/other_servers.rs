@@ -20,6 +20,7 @@ fn wait_until_listed(admin: &mut Connection, options: &str, text: &str, count: u
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn any_server_lists_unblocks_and_kills_a_client() {
     let cluster = Cluster::start(3);
     let mut workers = [1, 2, 3].map(|server| named(&cluster, server, "worker"));
@@ -59,6 +60,7 @@ fn any_server_lists_unblocks_and_kills_a_client() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_list_leaves_out_a_server_that_is_frozen_or_dead() {
     let cluster = Cluster::start_with_stable_leader(3);
     let (leader, asked) = (cluster.leader(), cluster.follower());

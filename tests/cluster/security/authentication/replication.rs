@@ -17,6 +17,7 @@ fn retry(cluster: &Cluster, id: usize, request: &str) -> String {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_server_enforces_a_change_to_the_users() {
     let cluster = cluster_with_password(3, "");
     cluster.set("teaching", "faults = true");

@@ -54,6 +54,7 @@ fn the_warning_before_expiry_names_the_command_that_renews() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_reload_rotates_the_ca_for_new_connections_and_keeps_the_open_ones() {
     let cluster = start("client_certificates = true");
     let (old, new) = (cluster.authority(), Authority::new());
@@ -84,6 +85,7 @@ fn a_reload_rotates_the_ca_for_new_connections_and_keeps_the_open_ones() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn new_files_are_noticed_without_a_signal_once_they_belong_together() {
     let cluster = start("");
     let (old, new) = (cluster.authority(), Authority::new());

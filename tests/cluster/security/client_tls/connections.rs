@@ -17,11 +17,13 @@ use crate::support::{
 const RECORD_BYTES: usize = 16 * 1024;
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_tls_connection_behaves_like_a_plain_one() {
     check_connections(Driver::Blocking);
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_tls_connection_behaves_like_a_plain_one_when_polled() {
     check_connections(Driver::Polling);
 }
@@ -174,6 +176,7 @@ fn input_inside_tls_survives_the_move_to_the_polling_thread() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_tls_client_that_stalls_is_disconnected() {
     let cluster = prepare("");
     cluster.limit("request_arrival_ms = 300");
@@ -204,6 +207,7 @@ fn a_tls_client_that_stalls_is_disconnected() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn tls_buffers_count_against_the_memory_budget_until_they_are_empty() {
     const CLIENTS: usize = 20;
     let cluster = start("");

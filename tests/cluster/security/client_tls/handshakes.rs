@@ -83,6 +83,7 @@ fn a_handshake_has_one_deadline_however_its_bytes_are_spaced() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn stalled_handshakes_delay_nobody() {
     let cluster = start(NO_DEADLINE);
     let mut established = open(&cluster);
@@ -95,6 +96,7 @@ fn stalled_handshakes_delay_nobody() {
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn at_the_limit_the_oldest_handshakes_are_evicted_and_descriptors_do_not_run_out() {
     let cluster = prepare(NO_DEADLINE);
     cluster.init(1);
@@ -110,6 +112,7 @@ fn at_the_limit_the_oldest_handshakes_are_evicted_and_descriptors_do_not_run_out
 /// With so few descriptors, about 40 handshakes can be pending.
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs a listen backlog above 128")]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn silent_connections_at_the_limit_neither_delay_nor_displace_a_healthy_client() {
     let cluster = prepare(NO_DEADLINE);
     cluster.init(1);
@@ -131,6 +134,7 @@ fn silent_connections_at_the_limit_neither_delay_nor_displace_a_healthy_client()
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn on_a_full_server_new_tls_clients_replace_those_that_have_not_authenticated() {
     let cluster = prepare(NO_DEADLINE);
     cluster.enable_password("timeout_ms = 600000");
@@ -223,6 +227,7 @@ fn an_optional_port_serves_both_and_lets_a_plain_client_idle() {
 /// Each case runs a real handshake with a request behind it, and splits the client's bytes at
 /// random. Unless it also damages them, the request must be answered. `RAFT_TEST_SEED` replays.
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn no_handshake_bytes_hang_or_end_the_server() {
     let cluster = start(&format!("{NO_DEADLINE}\nclient_certificates = true"));
     let config = config(&cluster);

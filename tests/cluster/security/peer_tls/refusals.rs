@@ -82,6 +82,7 @@ pub(super) fn greet(
 }
 
 #[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_wrong_certificate_is_refused_with_the_reason_and_changes_nothing() {
     let cluster = Cluster::prepare(3);
     cluster.enable_tls("clients = \"off\"\nhandshake_ms = 60000");
