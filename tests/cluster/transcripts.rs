@@ -169,7 +169,7 @@ fn a_mistake_in_the_arguments_shows_the_usage_only_in_the_line_protocol() {
         ("ONCE me 1 INCR", "-ERR", Some("INCR key")),
         ("INCR color", "-NOTINT", None),
         ("INCRBY color 1", "-NOTINT", None),
-        ("ONCE me 2 DECRBY color 1", "-NOTINT", None),
+        ("ONCE you 1 DECRBY color 1", "-NOTINT", None),
         ("LPOP color", "-WRONGTYPE", None),
     ] {
         let reply = connection.call(request);
