@@ -20,7 +20,8 @@ const SEVERAL_CLUSTERS: &str = "the directory has the logs of several clusters. 
 
 const SEVERAL_HISTORIES: &str = "the directory has the logs of several clusters, for example from \
     before and after a restore. If another host has been restored, run the command that it has \
-    printed. Otherwise choose one of the commands below. Run it on all hosts, unless it has --alone";
+    printed. Otherwise choose one of the commands below. Run it on all hosts, unless it has \
+    --alone";
 
 const OTHER_CLUSTER: &str = "the directory has nothing of the cluster in cluster.toml. Check the \
     path. To replace this cluster's data with another's, name the backup instead of the directory";

@@ -24,7 +24,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
         "ADDRESS" at_least(1) [Admin Slow Dangerous],
         "PROMOTE" exactly(1) [Admin Slow Dangerous],
         help: &[
-            "RAFT TRANSFER makes the given server the leader, or else the nearest up-to-date voter.",
+            "RAFT TRANSFER makes the given server the leader, or the nearest up-to-date voter.",
             "RAFT STEPDOWN makes this leader step down as if it had crashed: there is no leader",
             "until the others time out and hold an election. Observe it with STATUS and WHY.",
             "RAFT ADD adds a server listed in cluster.toml. It votes once it has caught up.",
