@@ -23,7 +23,7 @@ const ADVICE: &[(&[&str], &str)] = &[
     (&["dir"], "set `data` in each [[server]] of cluster.toml"),
     (
         &["append*", "aof-*", "auto-aof-*", "no-appendfsync-on-rewrite"],
-        "every write is always synced to a majority of the disks",
+        "every write is synced to a majority of the disks, and cluster.toml cannot change that",
     ),
     (
         &["save", "dbfilename", "rdb*", "stop-writes-on-bgsave-error"],

@@ -1,3 +1,4 @@
+'use strict';
 // Queues a subscription and a write at a server that is starting, and exits with 0 if both work.
 // Arguments: the package, the port, and the password if there is one.
 const [name, port, password] = process.argv.slice(2);
