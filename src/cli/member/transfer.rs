@@ -1,6 +1,5 @@
 //! `leader transfer` (diss. §3.10).
 
-use std::cmp::Reverse;
 use std::time::Instant;
 
 use crate::protocol::introspect::{MemberReport, MemberState};
@@ -59,11 +58,7 @@ fn successor(view: &View, to: Option<u32>) -> Result<Option<&MemberReport>, Stri
             Some(false) => {
                 Err(format!("there is no other running voter to take over from n{leader}"))
             }
-            // A leader before release 0.1.6 names no successors.
-            _ => Ok(view.voters(Liveness::Up, leader).max_by_key(|voter| {
-                let rank = view.report.successors.iter().position(|it| *it == voter.id);
-                (rank.map(Reverse), voter.match_index)
-            })),
+            _ => Ok(nearest(view)),
         };
     };
     let voter = view.report.member(to).filter(|it| it.state == MemberState::Voter);
@@ -73,4 +68,20 @@ fn successor(view: &View, to: Option<u32>) -> Result<Option<&MemberReport>, Stri
         Liveness::Down => Err(format!("n{to} is not responding, so it cannot lead")),
         Liveness::Unknown => Ok(None),
     }
+}
+
+/// `None` until it is known whether the nearest voter is running.
+fn nearest(view: &View) -> Option<&MemberReport> {
+    let leader = view.report.server;
+    let find = |liveness, id: u32| view.voters(liveness, leader).find(|it| it.id == id);
+    for &id in &view.report.successors {
+        if find(Liveness::Unknown, id).is_some() {
+            return None;
+        }
+        if let Some(voter) = find(Liveness::Up, id) {
+            return Some(voter);
+        }
+    }
+    // A leader before release 0.1.6 names no successors.
+    view.voters(Liveness::Up, leader).max_by_key(|it| it.match_index)
 }
