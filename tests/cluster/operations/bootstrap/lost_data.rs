@@ -21,8 +21,9 @@ fn lose_all_data(setting: &str) -> (Cluster, Vec<String>) {
     let (cluster, mut keys) = (Cluster::prepare(2), Vec::new());
     cluster.set("backup", &format!("directory = \"backups\"\narchive_interval_ms = 50\n{setting}"));
     (1..=2).for_each(|place| bootstrap(&cluster, place));
-    write_and_check(&cluster, 2, &mut keys);
-    wait_for_archive(&cluster, "key-0");
+    // No later history reaches the last of these, so its index selects this history.
+    (0..20).for_each(|_| write_and_check(&cluster, 2, &mut keys));
+    wait_for_archive(&cluster, "key-19");
     (1..=2).for_each(|place| wipe(&cluster, place));
     (1..=2).for_each(|place| bootstrap(&cluster, place));
     (cluster, keys)
