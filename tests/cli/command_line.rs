@@ -43,6 +43,7 @@ fn the_manual_names_only_options_that_exist() {
         "appendfilename",
         "appendonly",
         "cascade",
+        "changed",
         "dir",
         "dirty",
         "durable",
