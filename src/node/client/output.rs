@@ -136,6 +136,12 @@ impl Output {
         self.shared_bytes
     }
 
+    /// The part of `shared_bytes` that refers to a value for the second time, or later.
+    pub fn repeated_bytes(&self) -> usize {
+        let charges = self.values.iter().filter_map(|it| it.charge.as_ref());
+        self.shared_bytes - ChargedValue::distinct_bytes(charges)
+    }
+
     /// Makes space for the short values among these replies, so that the buffer grows only once.
     pub fn reserve_for(&mut self, replies: &[Reply]) {
         let lengths = replies.iter().map(Reply::bytes).filter(|it| *it <= SHORT_VALUE_BYTES_MAX);

@@ -498,7 +498,17 @@ impl Connection {
         let duration = now.saturating_duration_since(memory.stalled_since?);
         let (is_waiting, has_overdraft) = (memory.is_waiting(), memory.account.has_overdraft());
         memory.has_client_paused = duration >= PAUSE_MIN;
-        let slow_bytes = self.slow_bytes();
-        Some(Stall { bytes, slow_bytes, duration, has_unread_replies, is_waiting, has_overdraft })
+        let budget = self.replies.budget();
+        // Counting takes time, and the result matters only beyond the limit.
+        let is_exceeded = budget.counted_bytes() > budget.limit_bytes;
+        Some(Stall {
+            bytes,
+            slow_bytes: self.slow_bytes(),
+            repeated_bytes: if is_exceeded { self.replies.output.repeated_bytes() } else { 0 },
+            duration,
+            has_unread_replies,
+            is_waiting,
+            has_overdraft,
+        })
     }
 }

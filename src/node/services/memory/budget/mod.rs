@@ -208,6 +208,14 @@ pub struct ChargedValue {
     key: (usize, usize),
 }
 
+impl ChargedValue {
+    /// The memory of these values, each counted once.
+    pub fn distinct_bytes<'a>(values: impl Iterator<Item = &'a ChargedValue>) -> usize {
+        let distinct: foldhash::HashSet<_> = values.map(|value| value.key).collect();
+        distinct.into_iter().map(|(_, length)| length).sum()
+    }
+}
+
 impl Drop for ChargedValue {
     fn drop(&mut self) {
         if let Entry::Occupied(mut count) = self.budget.values.lock().entry(self.key) {

@@ -19,6 +19,8 @@ pub struct Stall {
     pub bytes: usize,
     /// The part of `bytes` that may be borrowed.
     pub slow_bytes: usize,
+    /// The part of `bytes` that takes no memory, because its replies repeat a value.
+    pub repeated_bytes: usize,
     /// For how long it has been seen to make no progress.
     pub duration: Duration,
     /// It waits for the client to read, and not to send.
@@ -88,8 +90,9 @@ impl ClientLoad {
     /// Whether a candidate must still go, after the evictions before it. The others can exceed the
     /// budget without waiting, because a single GET needs no reservation.
     pub fn needs_memory_of(&self, stall: Stall) -> bool {
+        let own_bytes = self.counted_of(stall).min(stall.bytes - stall.repeated_bytes);
         let is_needed = self.waiting > usize::from(stall.is_waiting)
-            || self.counted_bytes().saturating_sub(self.counted_of(stall)) > self.limit_bytes
+            || self.counted_bytes().saturating_sub(own_bytes) > self.limit_bytes
             || self.is_recalled && self.used_bytes > self.allowed_bytes;
         is_needed && !self.lends_to(stall)
     }

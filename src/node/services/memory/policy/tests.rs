@@ -219,6 +219,12 @@ fn a_stalled_client_is_evicted_only_if_that_helps_others_that_lack_memory() {
         ("nobody needs the rest", load(195, 200, 0), vec![worker], vec![]),
         ("a lone pipeline", full, vec![Stall { is_waiting: true, ..worker }], vec![]),
         ("a lone long reply", load(35, 32, 0), vec![worker], vec![]),
+        (
+            "it repeats one short value",
+            load(35, 32, 0),
+            vec![Stall { repeated_bytes: 3900 << 10, ..worker }],
+            vec![0],
+        ),
         ("many unread GETs", load(60, 32, 0), vec![worker], vec![0]),
         ("a large request recalls memory", recalled(load(62, 60, 0)), vec![worker], vec![0]),
         ("it has got enough", recalled(load(58, 60, 0)), vec![worker], vec![]),
