@@ -23,6 +23,9 @@ const HASH_BITS: u32 = 36;
 /// fixed: an older server takes our cursor to be past the last key.
 const ORDER_MARKER: u64 = 1 << 52;
 
+/// The length of a position, with its marker.
+pub(super) const POSITION_BITS: u32 = ORDER_MARKER.ilog2() + 1;
+
 /// The position of a key in SCAN order.
 pub(in crate::kv) fn scan_position(key: &[u8]) -> u64 {
     let (stem, suffix) = key.split_at(key.len().saturating_sub(SUFFIX_BYTES));

@@ -1,11 +1,13 @@
 //! Moves rows and their values to new allocations, so that the allocator can free sparse pages.
 //!
+//! That also folds the patches of the leaves.
+//!
 //! No content or counted size changes. Shared memory is skipped, because the original would remain
 //! beside the copy. The table may change between two steps, and a pass then misses some values.
 
 use triomphe::Arc;
 
-use super::{BRANCH_LEAVES, LEAF_ROWS, Large, Leaf, Table};
+use super::{BRANCH_LEAVES, LEAF_ROWS, Large, Table};
 use crate::kv::collections::Progress;
 
 /// Finding a value takes about as long as copying this much.
@@ -48,8 +50,9 @@ impl Table {
                 }
             }
             None => {
-                cursor.work_bytes += leaf.bytes.len();
-                *leaf = Arc::new(Leaf::clone(leaf));
+                let (copy, bytes) = (!leaf.is_shared()).then(|| leaf.reallocated())?;
+                cursor.work_bytes += bytes;
+                *leaf = Arc::new(copy);
                 return None;
             }
         }

@@ -26,7 +26,9 @@
 mod defragment;
 mod leaf;
 mod order;
+mod packed;
 mod prefetch;
+mod row;
 mod search;
 mod tree;
 mod whole;
@@ -38,17 +40,18 @@ use hashbrown::HashTable;
 use triomphe::Arc;
 
 use super::StoredDeadline;
-use super::scan_order::scan_position;
 use super::value::Versioned;
 use crate::kv::bytes::Bytes;
 use crate::kv::digest;
-use leaf::{LEAF_ROWS, Leaf};
+use leaf::Leaf;
+use order::Position;
+use packed::LEAF_ROWS;
 use tree::Tree;
 
 pub(crate) use defragment::DefragmentCursor;
-pub(in crate::kv) use leaf::Large;
-pub(super) use leaf::{NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader};
-pub(super) use leaf::{collection_digest, finish_hash, pair_digest};
+pub(in crate::kv) use row::Large;
+pub(super) use row::{NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader};
+pub(super) use row::{collection_digest, finish_hash, pair_digest};
 
 /// A clone increments one reference count per branch, and the first write to a branch after that
 /// increments one per leaf.
@@ -71,14 +74,14 @@ pub(super) struct Table {
     rows: Rows,
     index: Index,
     order: Tree<()>,
-    positions: Tree<u64>,
+    positions: Tree<Position>,
     /// Has only the rows with a deadline, by its encoded form.
     deadlines: Tree<u64>,
     /// The number of those rows.
     expiring: usize,
     /// The rows prefetched for the next GETs.
     to_get: Prefetched,
-    /// The rows prefetched for the next SETs.
+    /// The rows prefetched for the next writes.
     to_set: Prefetched,
 }
 
@@ -125,7 +128,7 @@ impl Table {
         let row = self.rows.push(key, header, value);
         self.index.insert(key, row);
         self.order.insert((), row, &self.rows);
-        self.positions.insert(scan_position(key), row, &self.rows);
+        self.positions.insert(Position::of_key(key), row, &self.rows);
         self.move_deadline(row, None, header.deadline);
         row
     }
@@ -160,7 +163,7 @@ impl Table {
         let key = self.rows.key(row);
         self.index.remove(key, row);
         self.order.remove((), row, &self.rows);
-        self.positions.remove(scan_position(key), row, &self.rows);
+        self.positions.remove(Position::of_key(key), row, &self.rows);
         let value = self.rows.swap_remove(row);
 
         let from = self.rows.len();
@@ -168,7 +171,7 @@ impl Table {
             let Row { key, found, .. } = self.rows.get(row);
             self.index.relocate(&key, from, row);
             self.order.relocate((), from, row, &self.rows);
-            self.positions.relocate(scan_position(&key), from, row, &self.rows);
+            self.positions.relocate(Position::of_key(&key), from, row, &self.rows);
             if let Some(deadline) = found.deadline {
                 self.deadlines.relocate(deadline.into(), from, row, &self.rows);
             }
@@ -297,7 +300,8 @@ impl Clone for Index {
 ///
 /// It is a list of branches, each holding leaves, each holding rows. The list and the branches stay
 /// in the CPU cache, so finding a row costs two cache misses: its leaf and its bytes. A clone
-/// shares them all, and the first write to a shared row copies its leaf and its branch.
+/// shares them all, and the first write to a shared row copies its branch and its leaf, but not the
+/// bytes of the other rows.
 #[derive(Clone, Debug, Default)]
 struct Rows {
     /// Every branch but the last is full, and none is empty.
@@ -331,14 +335,16 @@ impl Rows {
             self.branches.push(Arc::new(array::from_fn(|_| None)));
         }
         self.len = row.checked_add(1).expect("fewer than 2^32 keys fit in memory");
-        self.leaf_mut(row).0.push(key, header, value);
+        let (leaf, at) = self.leaf_mut(row);
+        leaf.push(at, key, header, value);
         row
     }
 
     /// Removes a row and moves the last one into the gap. Returns its value if it was large.
     fn swap_remove(&mut self, row: RowNumber) -> Option<Large> {
         self.len -= 1;
-        let last = self.leaf_mut(self.len).0.pop();
+        let (leaf, at) = self.leaf_mut(self.len);
+        let last = leaf.pop(at);
         let len = self.len as usize;
         if len.is_multiple_of(BRANCH_ROWS) {
             self.branches.pop();

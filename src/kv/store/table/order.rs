@@ -1,9 +1,57 @@
-//! Reads the table in the order of one of its trees.
+//! The three orders of the table, and reading it in each of them.
 
 use std::ops::RangeInclusive;
 
-use super::{RowNumber, Table};
+use super::prefetch::Purpose;
+use super::tree::Number;
+use super::{RowNumber, Rows, Table};
 use crate::kv::store::StoredDeadline;
+use crate::kv::store::scan_order::{POSITION_BITS, scan_position};
+
+/// The order of the keys alone.
+impl Number for () {
+    type Head = ();
+
+    fn head(self) {}
+
+    fn of((): (), _: RowNumber, _: &Rows) {}
+}
+
+/// The order of encoded deadlines.
+impl Number for u64 {
+    type Head = u64;
+
+    fn head(self) -> u64 {
+        self
+    }
+
+    fn of(head: u64, _: RowNumber, _: &Rows) -> u64 {
+        head
+    }
+}
+
+/// The SCAN order. A position follows from its key, so half of it is enough for most comparisons.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Position(u64);
+
+impl Position {
+    pub(super) fn of_key(key: &[u8]) -> Position {
+        Position(scan_position(key))
+    }
+}
+
+impl Number for Position {
+    type Head = u32;
+
+    /// A cursor may be any number.
+    fn head(self) -> u32 {
+        u32::try_from(self.0 >> (POSITION_BITS - u32::BITS)).unwrap_or(u32::MAX)
+    }
+
+    fn of(_: u32, row: RowNumber, rows: &Rows) -> Position {
+        Position::of_key(rows.key(row))
+    }
+}
 
 impl Table {
     /// Iterates in key order, starting at `from`.
@@ -24,7 +72,9 @@ impl Table {
         &self,
         position: u64,
     ) -> impl Iterator<Item = (u64, RowNumber)> {
-        self.positions.iter_from(self.positions.rank(position, &[], &self.rows))
+        let rank = self.positions.rank(Position(position), &[], &self.rows);
+        let rows = self.positions.iter_from(rank).map(|(_, row)| row);
+        self.prefetching(rows, Purpose::List).map(|row| (scan_position(self.rows.key(row)), row))
     }
 
     /// Iterates in the order of deadlines, starting at `from`.

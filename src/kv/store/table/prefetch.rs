@@ -18,22 +18,32 @@ const CACHE_LINE_BYTES: usize = 64;
 /// Bytes prefetched per long string. The hardware prefetcher handles the rest.
 const PREFETCH_BYTES: usize = 1024;
 
+/// What the caller will do with the rows, and so what it needs of them.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Purpose {
+    /// Only their keys and headers.
+    List,
+    /// Their values too, and the start of each long string.
+    Read,
+    /// Their values, and the reference counts that tell whether they may be written in place.
+    Write,
+}
+
 impl Table {
-    /// Prefetches the rows of these keys, and the start of each long string.
     pub(in crate::kv::store) fn prefetch_gets(&mut self, keys: &[&[u8]]) {
-        self.to_get = self.prefetch(keys, true);
+        self.to_get = self.prefetch(keys, Purpose::Read);
     }
 
-    /// Prefetches the rows of these keys. A SET does not wait for the bytes of a long string.
     pub(in crate::kv::store) fn prefetch_sets(&mut self, keys: &[&[u8]]) {
-        self.to_set = self.prefetch(keys, false);
+        self.to_set = self.prefetch(keys, Purpose::Write);
     }
 
     /// The row of each key.
     pub(in crate::kv::store) fn rows_of(&self, keys: &[Bytes]) -> Vec<Option<RowNumber>> {
         let mut rows = Vec::with_capacity(keys.len());
         for keys in keys.chunks(PREFETCH_KEYS) {
-            let mut hints = self.prefetch(&Vec::from_iter(keys.iter().map(|key| &key[..])), true);
+            let names = Vec::from_iter(keys.iter().map(|key| &key[..]));
+            let mut hints = self.prefetch(&names, Purpose::Read);
             rows.extend(
                 keys.iter().map(|key| hints.next(key, &self.rows).or_else(|| self.row_of(key))),
             );
@@ -41,21 +51,30 @@ impl Table {
         rows
     }
 
-    fn prefetch(&self, keys: &[&[u8]], with_long_strings: bool) -> Prefetched {
+    fn prefetch(&self, keys: &[&[u8]], purpose: Purpose) -> Prefetched {
         let rows = self.index.probable_rows(keys);
-        self.rows.prefetch(&rows, with_long_strings);
+        self.rows.prefetch(&rows, purpose);
         Prefetched(rows.into_iter())
     }
 
     /// Iterates in key order and prefetches ahead, for a caller that reads every value.
     pub(in crate::kv::store) fn iter(&self) -> impl Iterator<Item = Row<'_>> {
-        let mut order = self.skip_keys(0);
+        self.prefetching(self.skip_keys(0), Purpose::Read).map(|row| self.get(row))
+    }
+
+    /// The same rows, which are prefetched a few at a time.
+    pub(super) fn prefetching(
+        &self,
+        mut order: impl Iterator<Item = RowNumber>,
+        purpose: Purpose,
+    ) -> impl Iterator<Item = RowNumber> {
         let batches = iter::from_fn(move || {
-            let rows: Vec<RowNumber> = order.by_ref().take(PREFETCH_ROWS).collect();
-            self.rows.prefetch(&rows, true);
+            let mut rows = Vec::with_capacity(PREFETCH_ROWS);
+            rows.extend(order.by_ref().take(PREFETCH_ROWS));
+            self.rows.prefetch(&rows, purpose);
             (!rows.is_empty()).then_some(rows)
         });
-        batches.flatten().map(|row| self.get(row))
+        batches.flatten()
     }
 }
 
@@ -78,13 +97,19 @@ impl Index {
 impl Rows {
     /// Prefetches a few dozen rows. Each pass reads what the one before has loaded the address of,
     /// so that its cache misses overlap. Without `black_box` the compiler would remove the reads.
-    fn prefetch(&self, rows: &[RowNumber], with_long_strings: bool) {
+    fn prefetch(&self, rows: &[RowNumber], purpose: Purpose) {
         let leaves: Vec<_> = rows.iter().map(|row| self.leaf(*row)).collect();
         for (leaf, at) in &leaves {
             black_box(leaf.is_unique());
             leaf.prefetch(*at);
         }
+        if purpose == Purpose::List {
+            return leaves.iter().for_each(|(leaf, at)| _ = black_box(leaf.key(*at).len()));
+        }
         leaves.iter().for_each(|(leaf, at)| prefetch_bytes(leaf.packed(*at)));
+        if purpose == Purpose::Write {
+            leaves.iter().for_each(|(leaf, _)| _ = black_box(leaf.is_shared()));
+        }
         let long_strings = || {
             leaves.iter().filter_map(|(leaf, at)| match leaf.large_value(*at)? {
                 Large::String(string) => Some(string),
@@ -92,7 +117,7 @@ impl Rows {
             })
         };
         Bytes::prefetch_ref_counts(long_strings());
-        if with_long_strings {
+        if purpose == Purpose::Read {
             long_strings().for_each(|it| prefetch_bytes(&it[..it.len().min(PREFETCH_BYTES)]));
         }
     }

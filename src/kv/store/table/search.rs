@@ -1,12 +1,12 @@
 //! Searches a node of a tree, whose items are probably not in the CPU cache.
 //!
-//! A binary search of 60 items waits for six cache misses, one after another. This search has two
+//! A binary search of 60 items waits for six cache misses, one after another. This search has three
 //! rounds, and the misses of each round overlap.
 
 use std::hint::black_box;
 
-/// The first round compares the items at this distance, and the second those between two of them.
-const STEP: usize = 8;
+/// Each round compares the items at its distance, between two items of the round before.
+const STEPS: [usize; 3] = [16, 4, 1];
 
 /// Like `partition_point`. `prefetch` reads the memory that `is_below` needs.
 #[inline]
@@ -17,7 +17,7 @@ pub(super) fn count_below<T>(
 ) -> usize {
     // The items before `start` are below, and those from `end` on are not.
     let (mut start, mut end) = (0, items.len());
-    for step in [STEP, 1] {
+    for step in STEPS {
         // From the end, because keys often arrive in ascending order.
         let probes = (start..end).rev().step_by(step);
         // Without `black_box` the compiler would remove the reads.

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash};
-use std::iter;
+use std::{iter, mem};
 
 use fastrand::Rng;
 
-use super::leaf::{PACKED_KEY_BYTES_MAX, PACKED_STRING_BYTES_MAX};
+use super::row::{PACKED_KEY_BYTES_MAX, PACKED_STRING_BYTES_MAX};
 use super::*;
+use crate::kv::store::scan_order::scan_position;
 
 /// A table, and a map from each key to its value, version and deadline.
 #[derive(Clone, Default)]
@@ -89,34 +90,58 @@ fn random_key(rng: &mut Rng) -> Vec<u8> {
     iter::repeat_n(b'k', prefix).chain(end).collect()
 }
 
+/// Of any length up to just beyond the longest that is packed, and often near a limit.
 fn random_value(rng: &mut Rng) -> Vec<u8> {
-    let length = [0, 31, PACKED_STRING_BYTES_MAX - 1][rng.usize(..3)] + rng.usize(..3);
+    let any = rng.usize(..PACKED_STRING_BYTES_MAX);
+    let length = [0, 31, 255, PACKED_STRING_BYTES_MAX - 1, any][rng.usize(..5)] + rng.usize(..3);
     vec![rng.u8(..); length]
 }
 
-/// Covers a table with a hash index, clones without one, a loaded table, and unchanged views.
+/// Of any length in bytes.
+fn random_number(rng: &mut Rng) -> u64 {
+    rng.u64(..) >> rng.u32(..64)
+}
+
+/// Often equal to others, and otherwise of any length and on either clock.
+fn random_deadline(rng: &mut Rng) -> Option<StoredDeadline> {
+    let (common, ms) = (StoredDeadline::LogTime(rng.u64(1..4)), random_number(rng) >> 1);
+    let rare = if rng.bool() { StoredDeadline::LogTime(ms) } else { StoredDeadline::TimeOfDay(ms) };
+    [None, None, Some(common), Some(rare)][rng.usize(..4)]
+}
+
+/// Covers a table with a hash index, clones without one and a loaded table, while views come and
+/// go, writes are rolled back, and the defragmenter runs.
 #[test]
 fn the_table_behaves_like_an_ordered_map() {
     let seed = fastrand::u64(..);
     println!("seed {seed}");
     let (mut rng, mut pair, mut views) = (Rng::with_seed(seed), Pair::default(), Vec::new());
-    for version in 1..6000 {
-        let key = random_key(&mut rng);
-        let deadline = rng.bool().then(|| StoredDeadline::LogTime(rng.u64(1..4)));
+    let mut cursor = DefragmentCursor::default();
+    for step in 1..6000 {
+        let (key, deadline) = (random_key(&mut rng), random_deadline(&mut rng));
         // The table grows and shrinks in turn.
-        match rng.u8(..8) + if version % 2000 < 1200 { 0 } else { 4 } {
+        match rng.u8(..8) + if step % 2000 < 1200 { 0 } else { 4 } {
             0 => pair.set_deadline(&key, deadline),
-            1..7 => pair.put(&key, random_value(&mut rng), version, deadline),
+            1..7 => pair.put(&key, random_value(&mut rng), random_number(&mut rng), deadline),
             _ => pair.remove(&key),
         }
         let first = pair.table.in_key_order(&key).next().map(|row| pair.table.get(row).key.get());
         assert_eq!(first, pair.model.range(key..).next().map(|(key, _)| &key[..]));
-        if version % 500 == 0 {
+        match rng.u8(..200) {
+            0..3 if views.len() < 2 => views.push(pair.clone()),
+            3..6 if !views.is_empty() => views.swap_remove(rng.usize(..views.len())).compare(),
+            6 if let Some(checkpoint) = views.pop() => {
+                let abandoned = mem::replace(&mut pair, checkpoint);
+                pair.table.take_index(abandoned.table);
+            }
+            7..27 => pair.table.defragment(&mut cursor),
+            _ => {}
+        }
+        if step % 500 == 0 {
             pair.compare();
-            match version % 2000 {
-                500 => views.push(pair.clone()),
+            match step % 2000 {
                 1000 => pair = pair.clone(),
-                1500 => pair = pair.reloaded(),
+                1500 => (pair, views) = (pair.reloaded(), Vec::new()),
                 _ => {}
             }
         }
@@ -160,6 +185,59 @@ fn growing_and_shrinking_preserves_contents_and_frees_memory() {
     view.compare();
     view.reloaded().compare();
     assert_eq!((pair.table.len(), view.table.len() as u64), (0, KEYS));
+}
+
+#[test]
+fn a_write_under_a_view_copies_only_its_row_until_the_view_is_gone() {
+    let mut pair = Pair::default();
+    let put = |pair: &mut Pair, key: u8| pair.put(&[key], vec![key; 100], 1, None);
+    (0..16).for_each(|key| put(&mut pair, key));
+    let addresses =
+        |pair: &Pair| Vec::from_iter((0..16).map(|it| pair.table.rows.key(it).as_ptr()));
+    let before = addresses(&pair);
+    let moved =
+        |pair: &Pair| iter::zip(addresses(pair), &before).filter(|it| it.0 != *it.1).count();
+
+    let view = pair.clone();
+    (0..4).for_each(|key| put(&mut pair, key));
+    assert_eq!((moved(&pair), moved(&view)), (4, 0));
+    drop(view);
+    put(&mut pair, 15);
+    assert_eq!(moved(&pair), 0, "the patch is folded into the old buffer");
+
+    let view = pair.clone();
+    (0..5).for_each(|key| put(&mut pair, key));
+    assert_eq!((moved(&pair), moved(&view)), (16, 0), "a patch stays small");
+}
+
+/// The members of a cluster compare charges, so these are the numbers of release 0.1.5.
+#[test]
+fn a_row_is_charged_the_same_whatever_it_takes() {
+    let deadline = Some(StoredDeadline::LogTime(1));
+    for (value_bytes, version, deadline, charged_bytes) in [
+        (16, 1, None, 97),
+        (16, u64::MAX, deadline, 121),
+        (32, 1, None, 115),
+        (33, 1, None, 125),
+        (100, 1, None, 200),
+        (400, 1, deadline, 562),
+    ] {
+        let mut pair = Pair::default();
+        pair.put(&[b'k'; 20], vec![0; value_bytes], version, deadline);
+        assert_eq!(pair.table.get(0).memory_bytes(), charged_bytes, "{value_bytes} bytes");
+    }
+}
+
+#[test]
+fn a_scan_resumes_at_any_position_among_keys_that_differ_only_in_their_last_bytes() {
+    let mut pair = Pair::default();
+    (0..300).for_each(|it| pair.put(format!("key:{}", it * 7 % 300).as_bytes(), vec![], 1, None));
+    let all = Vec::from_iter(pair.table.in_scan_order(0));
+    let nearby = all.iter().flat_map(|(position, _)| [*position, position + 1]);
+    for cursor in nearby.chain([1, 1 << 53, u64::MAX]) {
+        let expected = all.iter().find(|(position, _)| *position >= cursor);
+        assert_eq!(pair.table.in_scan_order(cursor).next().as_ref(), expected);
+    }
 }
 
 #[test]

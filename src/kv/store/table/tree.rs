@@ -1,13 +1,14 @@
 //! An ordered index: a copy-on-write B+ tree of row numbers.
 //!
 //! Rows are ordered by a number, such as a deadline, and then by their keys. The leaves do not
-//! repeat the keys: a search reads them from the rows, and only where the numbers are equal. In the
-//! index by key alone the number is `()`, and an entry takes four bytes.
+//! repeat the keys: a search reads them from the rows, and only where the stored numbers are equal.
+//! In the index by key alone the number is `()`, and an entry takes four bytes.
 //!
 //! A full node first shares its entries with a sibling, and splits only if it cannot (a B* tree).
 //! Nodes are therefore well filled in whatever order the keys arrive. Every subtree counts its
 //! entries, so finding the n-th entry or counting a range takes logarithmic time.
 
+use std::fmt::Debug;
 use std::iter;
 
 use triomphe::Arc;
@@ -26,14 +27,25 @@ const WIDTH_MIN: usize = 24;
 /// A node up to this size takes entries from a full sibling. Merges and bulk loads stay within it.
 const WIDTH_SPACIOUS: usize = 54;
 
+/// What the rows of a tree are ordered by, before their keys.
+pub(super) trait Number: Copy + Debug + Default + Ord {
+    /// The leading part of the number, which is all that a leaf stores.
+    type Head: Copy + Debug + Default + Ord;
+
+    fn head(self) -> Self::Head;
+
+    /// The whole number of a row.
+    fn of(head: Self::Head, row: RowNumber, rows: &Rows) -> Self;
+}
+
 /// Row numbers, ordered by a number of type `N` and then by key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tree<N> {
+pub(super) struct Tree<N: Number> {
     root: Option<Subtree<N>>,
 }
 
 #[derive(Clone, Debug)]
-struct Subtree<N> {
+struct Subtree<N: Number> {
     /// No entry of this subtree is below this separator, and all earlier entries are.
     separator: (N, Bytes),
     /// Number of entries.
@@ -42,20 +54,20 @@ struct Subtree<N> {
 }
 
 #[derive(Clone, Debug)]
-enum Node<N> {
+enum Node<N: Number> {
     Leaf(Arc<Entries<N>>),
     /// The first child has the separator of the branch.
     Branch(Arc<Vec<Subtree<N>>>),
 }
 
 #[derive(Clone, Debug)]
-struct Entries<N> {
+struct Entries<N: Number> {
     len: usize,
-    numbers: [N; WIDTH],
+    heads: [N::Head; WIDTH],
     rows: [RowNumber; WIDTH],
 }
 
-impl<N: Copy + Default + Ord> Tree<N> {
+impl<N: Number> Tree<N> {
     /// Builds a tree from entries in ascending order.
     pub(super) fn from_sorted(entries: &[(N, RowNumber)], rows: &Rows) -> Tree<N> {
         let mut level = Vec::new();
@@ -94,14 +106,14 @@ impl<N: Copy + Default + Ord> Tree<N> {
     }
 
     /// Iterates in order, after skipping `rank` entries.
-    pub(super) fn iter_from(&self, mut rank: usize) -> impl Iterator<Item = (N, RowNumber)> {
+    pub(super) fn iter_from(&self, mut rank: usize) -> impl Iterator<Item = (N::Head, RowNumber)> {
         let mut position: Option<(&Entries<N>, usize)> = None;
         iter::from_fn(move || {
             let in_same_leaf = position.filter(|(leaf, at)| *at < leaf.len);
             let (leaf, at) = in_same_leaf.or_else(|| self.locate(rank))?;
             position = Some((leaf, at + 1));
             rank += 1;
-            Some(leaf.get(at))
+            Some((leaf.heads[at], leaf.rows[at]))
         })
     }
 
@@ -159,7 +171,7 @@ impl<N: Copy + Default + Ord> Tree<N> {
     }
 }
 
-impl<N: Copy + Default + Ord> Subtree<N> {
+impl<N: Number> Subtree<N> {
     fn empty_leaf() -> Subtree<N> {
         let node = Node::Leaf(Arc::new(Entries::empty()));
         Subtree { separator: Default::default(), len: 0, node }
@@ -198,7 +210,7 @@ impl<N: Copy + Default + Ord> Subtree<N> {
     }
 }
 
-fn child_for<N: Copy + Ord>(children: &[Subtree<N>], number: N, key: &[u8]) -> usize {
+fn child_for<N: Number>(children: &[Subtree<N>], number: N, key: &[u8]) -> usize {
     let is_below = |Subtree { separator, .. }: &Subtree<N>| {
         separator.0.cmp(&number).then_with(|| separator.1[..].cmp(key)).is_le()
     };
@@ -206,7 +218,7 @@ fn child_for<N: Copy + Ord>(children: &[Subtree<N>], number: N, key: &[u8]) -> u
 }
 
 /// Brings the width of the child `at` back within its bounds.
-fn rebalance<N: Copy + Default + Ord>(children: &mut Vec<Subtree<N>>, at: usize, rows: &Rows) {
+fn rebalance<N: Number>(children: &mut Vec<Subtree<N>>, at: usize, rows: &Rows) {
     let is_spacious = |child: &Subtree<N>| child.width() <= WIDTH_SPACIOUS;
     let left = match children[at].width() {
         WIDTH_MIN..WIDTH => return,
@@ -235,7 +247,7 @@ fn rebalance<N: Copy + Default + Ord>(children: &mut Vec<Subtree<N>>, at: usize,
 }
 
 /// Moves entries or children between adjacent siblings until the first has `width` of them.
-fn redistribute<N: Copy + Default + Ord>(
+fn redistribute<N: Number>(
     first: &mut Subtree<N>,
     second: &mut Subtree<N>,
     width: usize,
@@ -245,12 +257,12 @@ fn redistribute<N: Copy + Default + Ord>(
     match (&mut first.node, &mut second.node) {
         (Node::Leaf(left), Node::Leaf(right)) => {
             let (left, right) = (Arc::make_mut(left), Arc::make_mut(right));
-            let numbers = [&left.numbers[..left.len], &right.numbers[..right.len]].concat();
+            let heads = [&left.heads[..left.len], &right.heads[..right.len]].concat();
             let row_numbers = [&left.rows[..left.len], &right.rows[..right.len]].concat();
-            left.assign(&numbers[..width], &row_numbers[..width]);
-            right.assign(&numbers[width..], &row_numbers[width..]);
+            left.assign(&heads[..width], &row_numbers[..width]);
+            right.assign(&heads[width..], &row_numbers[width..]);
             if right.len > 0 {
-                second.separator = separator(left.get(width - 1), right.get(0), rows);
+                second.separator = separator(left.get(width - 1, rows), right.get(0, rows), rows);
             }
             first.len = width;
         }
@@ -272,7 +284,7 @@ fn redistribute<N: Copy + Default + Ord>(
 }
 
 /// The shortest separator between two adjacent entries.
-fn separator<N: Ord>(before: (N, RowNumber), after: (N, RowNumber), rows: &Rows) -> (N, Bytes) {
+fn separator<N: Number>(before: (N, RowNumber), after: (N, RowNumber), rows: &Rows) -> (N, Bytes) {
     if before.0 < after.0 {
         return (after.0, Bytes::default());
     }
@@ -288,13 +300,13 @@ fn even_chunks<T>(items: &[T]) -> impl Iterator<Item = &[T]> {
     (1..=count).rev().filter_map(move |left| rest.split_off(..rest.len() / left))
 }
 
-impl<N: Copy + Default + Ord> Entries<N> {
+impl<N: Number> Entries<N> {
     fn empty() -> Entries<N> {
-        Entries { len: 0, numbers: [N::default(); WIDTH], rows: [0; WIDTH] }
+        Entries { len: 0, heads: [N::Head::default(); WIDTH], rows: [0; WIDTH] }
     }
 
-    fn get(&self, at: usize) -> (N, RowNumber) {
-        (self.numbers[at], self.rows[at])
+    fn get(&self, at: usize, rows: &Rows) -> (N, RowNumber) {
+        (N::of(self.heads[at], self.rows[at], rows), self.rows[at])
     }
 
     fn position(&self, row: RowNumber) -> usize {
@@ -303,35 +315,35 @@ impl<N: Copy + Default + Ord> Entries<N> {
 
     fn rank(&self, number: N, key: &[u8], rows: &Rows) -> usize {
         // A linear pass loads the cache lines in parallel, and a binary search one after another.
-        let numbers = &self.numbers[..self.len];
-        let start = numbers.iter().filter(|it| **it < number).count();
-        let equal = numbers[start..].iter().take_while(|it| **it == number).count();
-        let ties = &self.rows[start..start + equal];
-        start + count_below(ties, |row| rows.key(*row).len(), |row| rows.key(*row) < key)
+        let (heads, head) = (&self.heads[..self.len], number.head());
+        let start = heads.iter().filter(|it| **it < head).count();
+        let equal = heads[start..].iter().take_while(|it| **it == head).count();
+        let is_below = |row: &RowNumber| (N::of(head, *row, rows), rows.key(*row)) < (number, key);
+        start + count_below(&self.rows[start..start + equal], |row| rows.key(*row).len(), is_below)
     }
 
     fn insert(&mut self, at: usize, number: N, row: RowNumber) {
-        self.numbers.copy_within(at..self.len, at + 1);
+        self.heads.copy_within(at..self.len, at + 1);
         self.rows.copy_within(at..self.len, at + 1);
-        (self.numbers[at], self.rows[at]) = (number, row);
+        (self.heads[at], self.rows[at]) = (number.head(), row);
         self.len += 1;
     }
 
     fn remove(&mut self, at: usize) {
-        self.numbers.copy_within(at + 1..self.len, at);
+        self.heads.copy_within(at + 1..self.len, at);
         self.rows.copy_within(at + 1..self.len, at);
         self.len -= 1;
     }
 
-    fn assign(&mut self, numbers: &[N], rows: &[RowNumber]) {
+    fn assign(&mut self, heads: &[N::Head], rows: &[RowNumber]) {
         self.len = rows.len();
-        self.numbers[..self.len].copy_from_slice(numbers);
+        self.heads[..self.len].copy_from_slice(heads);
         self.rows[..self.len].copy_from_slice(rows);
     }
 }
 
 #[cfg(test)]
-impl<N: Copy + Default + Ord> Tree<N> {
+impl<N: Number> Tree<N> {
     /// Asserts that the tree is balanced, and that every entry is found at its rank.
     pub(super) fn check(&self, rows: &Rows) {
         let mut level = Vec::from_iter(&self.root);
@@ -345,8 +357,8 @@ impl<N: Copy + Default + Ord> Tree<N> {
             }
         }
         assert_eq!(self.iter_from(0).count(), self.len());
-        for (rank, (number, row)) in self.iter_from(0).enumerate() {
-            assert_eq!(self.rank(number, rows.key(row), rows), rank);
+        for (rank, (head, row)) in self.iter_from(0).enumerate() {
+            assert_eq!(self.rank(N::of(head, row, rows), rows.key(row), rows), rank);
         }
     }
 }

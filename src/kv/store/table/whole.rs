@@ -4,8 +4,9 @@ use std::hash::{Hash, Hasher};
 
 use triomphe::Arc;
 
-use super::{BRANCH_ROWS, LEAF_ROWS, NewValue, Row, RowHeader, RowNumber, Rows, Table, Tree};
-use crate::kv::store::scan_order::scan_position;
+use super::order::Position;
+use super::tree::{Number, Tree};
+use super::{BRANCH_ROWS, LEAF_ROWS, NewValue, Row, RowHeader, RowNumber, Rows, Table};
 use crate::kv::store::value::Value;
 
 impl Table {
@@ -28,16 +29,10 @@ impl Table {
 
     /// Builds the trees. The rows are in key order, so their numbers break ties like their keys.
     pub(in crate::kv::store) fn finish_loading(&mut self) {
-        let (rows, all) = (&self.rows, 0..self.rows.len());
-        self.order = Tree::from_sorted(&Vec::from_iter(all.clone().map(|row| ((), row))), rows);
-        let build = |number_of: &dyn Fn(RowNumber) -> Option<u64>| {
-            let mut entries = Vec::with_capacity(all.len());
-            entries.extend(all.clone().filter_map(|row| Some((number_of(row)?, row))));
-            entries.sort_unstable();
-            Tree::from_sorted(&entries, rows)
-        };
-        self.positions = build(&|row| Some(scan_position(rows.key(row))));
-        self.deadlines = build(&|row| rows.get(row).found.deadline.map(u64::from));
+        let rows = &self.rows;
+        self.order = Tree::from_sorted(&Vec::from_iter((0..rows.len()).map(|it| ((), it))), rows);
+        self.positions = rows.sorted_by(|row| Some(Position::of_key(rows.key(row))));
+        self.deadlines = rows.sorted_by(|row| rows.get(row).found.deadline.map(u64::from));
         self.expiring = self.deadlines.len();
     }
 
@@ -68,6 +63,11 @@ impl Table {
         self.index.is_complete() || self.len() == 0
     }
 
+    /// Afterwards the table can only be read by key and in key order.
+    pub(in crate::kv::store) fn drop_other_orders(&mut self) {
+        (self.positions, self.deadlines) = Default::default();
+    }
+
     /// Frees a few thousand rows, and returns how many. Afterwards the table can only be dropped.
     pub(in crate::kv::store) fn free_rows(&mut self) -> usize {
         self.rows.drop_last_branch()
@@ -95,7 +95,8 @@ impl Table {
         assert_eq!((self.order.len(), self.positions.len()), (self.len(), self.len()));
         assert!((0..rows.len()).all(|row| self.row_of(rows.key(row)) == Some(row)));
         assert!(self.index.len_and_capacity().0 == self.len() || !self.index.is_complete());
-        assert!(self.in_scan_order(0).all(|(at, row)| at == scan_position(rows.key(row))));
+        let head = |row| Position::of_key(rows.key(row)).head();
+        assert!(self.positions.iter_from(0).all(|(stored, row)| stored == head(row)));
         let deadline = |row| rows.get(row).found.deadline;
         assert!(self.in_deadline_order(0.into()).all(|(at, row)| Some(at) == deadline(row)));
         assert_eq!(self.expiring, self.deadlines.len());
@@ -104,6 +105,13 @@ impl Table {
 }
 
 impl Rows {
+    fn sorted_by<N: Number>(&self, number_of: impl Fn(RowNumber) -> Option<N>) -> Tree<N> {
+        let mut entries = Vec::with_capacity(self.len as usize);
+        entries.extend((0..self.len).filter_map(|row| Some((number_of(row)?, row))));
+        entries.sort_unstable();
+        Tree::from_sorted(&entries, self)
+    }
+
     /// The rows of either vector, in ascending order, but for those in leaves that both share.
     fn not_shared_with(&self, other: &Rows) -> impl Iterator<Item = RowNumber> {
         let (common, all) = (self.len.min(other.len), self.len.max(other.len));
