@@ -52,9 +52,8 @@ fn hash(key: &[u8], index: u64) -> u64 {
 impl Tombstones {
     /// Records a removed key, which was last written or deleted at `index`.
     pub(super) fn record(&mut self, key: Key, index: u64, version: ClusterVersion) {
-        self.remove(&Key::new(key.name()));
         if index <= self.horizon {
-            return; // the horizon already covers it
+            return self.remove(&Key::new(key.name())); // the horizon already covers it
         }
         self.insert(key, index);
         let bytes_max =
@@ -66,10 +65,11 @@ impl Tombstones {
 
     /// Removes a key's tombstone, because the key exists again.
     pub(super) fn remove(&mut self, key: &Key<&[u8]>) {
-        if let Some((key, index)) = self.by_key.remove_with_key(key) {
-            self.sum.subtract(hash(key.name(), index));
-            self.bytes -= key.name().len();
-            self.by_index.remove(&(index, KeyBytes::clone(key.name())));
+        // Most keys have none, and a removal would unshare the nodes on its path even then.
+        if self.by_key.contains_key(key)
+            && let Some((key, index)) = self.by_key.remove_with_key(key)
+        {
+            self.subtract(key.name(), index);
         }
     }
 
@@ -134,11 +134,22 @@ impl Tombstones {
         Ok(())
     }
 
+    /// Replaces any earlier tombstone of the key.
     fn insert(&mut self, key: Key, index: u64) {
-        self.sum.add(hash(key.name(), index));
-        self.bytes += key.name().len();
-        self.by_index.insert((index, KeyBytes::clone(key.name())));
-        self.by_key.insert(key, index);
+        let name = KeyBytes::clone(key.name());
+        if let Some(earlier) = self.by_key.insert(key, index) {
+            self.subtract(&name, earlier);
+        }
+        self.sum.add(hash(&name, index));
+        self.bytes += name.len();
+        self.by_index.insert((index, name));
+    }
+
+    /// Completes the removal of a tombstone from `by_key`.
+    fn subtract(&mut self, name: &KeyBytes, index: u64) {
+        self.sum.subtract(hash(name, index));
+        self.bytes -= name.len();
+        self.by_index.remove(&(index, name.clone()));
     }
 
     /// Recomputes the hash sum from the tombstones.
