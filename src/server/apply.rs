@@ -274,7 +274,7 @@ impl Task {
         }
     }
 
-    /// The key, if the task applies a short SET.
+    /// The key, if the task applies a short write to a single key.
     fn key_to_set(&self) -> Option<&[u8]> {
         let Task::Apply(committed) = self else { return None };
         committed.short_body()?.key_to_set()

@@ -25,9 +25,7 @@ impl Store {
             Command::Set { key, value, condition, expiry, answer } => {
                 self.set(entry, key, value, &condition, expiry, answer)
             }
-            Command::Delete { keys } => {
-                Ok(integer(keys.iter().filter(|key| self.delete(entry, key)).count()))
-            }
+            Command::Delete { keys } => Ok(integer(self.delete_each(entry, &keys))),
             Command::DeleteIfEqual { key, old } => self.delete_if_equal(entry, &key, &old),
             Command::GetAndDelete { key } => self.get_and_delete(entry, &key),
             Command::GetAndExpire { key, expiry } => self.get_and_expire(entry, &key, expiry),

@@ -9,6 +9,7 @@ use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::since;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::request::coalesce::COALESCED_KEYS_MAX;
 use crate::kv::request::{Action, Command, Query};
 use crate::kv::store::{EntryContext, Found, Large, PatchedString, Store, StoredDeadline, Value};
 
@@ -135,6 +136,19 @@ impl Store {
             self.delete_existing(entry, key);
         }
         exists
+    }
+
+    /// Returns how many of the keys existed.
+    pub(super) fn delete_each(&mut self, entry: &mut EntryContext<'_>, keys: &[Bytes]) -> usize {
+        let mut deleted = 0;
+        for keys in keys.chunks(COALESCED_KEYS_MAX) {
+            // A single key has been prefetched together with those of the neighbouring entries.
+            if keys.len() > 1 {
+                self.prefetch_sets(&Vec::from_iter(keys.iter().map(|key| &key[..])));
+            }
+            deleted += keys.iter().filter(|key| self.delete(entry, key)).count();
+        }
+        deleted
     }
 
     /// Deletes a key that exists, with the event `del`.

@@ -82,11 +82,23 @@ pub(crate) struct Annotated {
 }
 
 impl EntryBody {
-    /// The key, if this is a SET in database 0.
+    /// The key, if this command sets, expires or deletes a single key of database 0.
     pub(crate) fn key_to_set(&self) -> Option<&[u8]> {
         let EntryBody::Proposal(_, Proposal::Single(statement)) = self else { return None };
-        match (statement.database, &statement.action) {
-            (Database::FIRST, Action::Command(Command::Set { key, .. })) => Some(key),
+        let Statement { database: Database::FIRST, action: Action::Command(command) } = statement
+        else {
+            return None;
+        };
+        match command {
+            Command::Set { key, .. }
+            | Command::Increment { key, .. }
+            | Command::CompareAndSet { key, .. }
+            | Command::Expire { key, .. }
+            | Command::GetAndExpire { key, .. }
+            | Command::Persist { key }
+            | Command::GetAndDelete { key }
+            | Command::DeleteIfEqual { key, .. } => Some(key),
+            Command::Delete { keys } if let [key] = &keys[..] => Some(key),
             _ => None,
         }
     }

@@ -20,7 +20,7 @@ impl Store {
         self.table.prefetch_gets(keys);
     }
 
-    /// Prefetches the memory that SETs of these keys will touch.
+    /// Prefetches the memory that writes to these keys will touch.
     pub(in crate::kv) fn prefetch_sets(&mut self, keys: &[&[u8]]) {
         self.table.prefetch_sets(keys);
     }

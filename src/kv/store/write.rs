@@ -29,7 +29,7 @@ impl EntryContext<'_> {
 impl Store {
     /// Replaces the string of an existing key, and keeps its deadline and its lease.
     pub(in crate::kv) fn modify(&mut self, entry: &mut EntryContext<'_>, key: Bytes, value: Bytes) {
-        let row = self.table.row_of(&key).expect("only a key that exists is changed");
+        let row = self.table.row_to_set(&key).expect("only a key that exists is changed");
         let deadline = self.table.get(row).found.deadline;
         let lease = self.lease_of(&key);
         self.write(entry, Some(row), &key, NewValue::string(&value, || value.clone()), deadline);
@@ -86,7 +86,7 @@ impl Store {
         key: &[u8],
         deadline: Option<StoredDeadline>,
     ) {
-        let row = self.table.row_of(key).expect("only a key that exists gets a deadline");
+        let row = self.table.row_to_set(key).expect("only a key that exists gets a deadline");
         let old = self.begin_update(entry, row, deadline);
         let header = RowHeader { version: entry.index, deadline, ..old };
         self.finish_update(row, header, None);
@@ -97,7 +97,7 @@ impl Store {
     /// Deletes a key. An absent key is treated as if it had just been created: it too gets a
     /// tombstone and a change.
     pub(in crate::kv) fn remove(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) {
-        if let Some(row) = self.table.row_of(key) {
+        if let Some(row) = self.table.row_to_set(key) {
             if entry.is_notifying() && self.row(row).1.is_none() {
                 entry.notify(Class::Expired, "expired", key);
             }
