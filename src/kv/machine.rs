@@ -218,7 +218,7 @@ impl StateMachine {
         self.databases.first_mut().prefetch_gets(&collect_keys(keys));
     }
 
-    /// The same for the next SETs.
+    /// Prefetches the memory that the next writes, to these keys, will touch.
     pub(crate) fn prefetch_set_keys<'a>(&mut self, keys: impl Iterator<Item = &'a [u8]>) {
         self.databases.first_mut().prefetch_sets(&collect_keys(keys));
     }
@@ -380,6 +380,12 @@ impl StateMachine {
         let mut garbage = Garbage::default();
         self.databases.stores_mut().for_each(|store| garbage.append(store.garbage()));
         garbage
+    }
+
+    /// Releases the parts of a view that writing it to a snapshot does not read, so that the live
+    /// state need not copy them. The view is then of no other use.
+    pub(crate) fn keep_only_for_snapshot(&mut self) {
+        self.databases.stores_mut().for_each(Store::keep_only_for_snapshot);
     }
 
     /// Frees the state, except for the parts that would take long.

@@ -84,6 +84,11 @@ impl Store {
         &mut self.garbage
     }
 
+    /// Frees the indexes that writing a snapshot does not read.
+    pub(in crate::kv) fn keep_only_for_snapshot(&mut self) {
+        self.table.drop_other_orders();
+    }
+
     /// Turns all keys into garbage, together with these tombstones.
     pub(super) fn discard_keys(&mut self, tombstones: Tombstones) {
         let (table, totals) = (mem::take(&mut self.table), mem::take(&mut self.totals));

@@ -52,7 +52,7 @@ pub fn run(node: &Node, snapshots: Snapshots<RealDisk>, wakeups: &Wakeups) {
 }
 
 impl Snapshotter<'_> {
-    fn save(&self, id: SnapshotId, state: StateMachine) {
+    fn save(&self, id: SnapshotId, mut state: StateMachine) {
         let (node, start) = (self.node, Instant::now());
         let members = node.server.read(|server| {
             server.raft().snapshots().membership_being_written().servers().collect::<Vec<_>>()
@@ -60,6 +60,7 @@ impl Snapshotter<'_> {
         let (pacing, total_bytes) = (&node.memory.pacing, StoreStats::of(&state).snapshot_bytes());
         let report =
             |bytes| pacing.percent.store(100 * bytes / total_bytes.max(1), Ordering::Relaxed);
+        state.keep_only_for_snapshot();
         let written =
             state_file::write(&self.snapshots, &node.config.cluster, members, id, &state, &report);
         drop(state);
