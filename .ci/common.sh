@@ -5,7 +5,7 @@ source .ci/sections.sh
 # The script that runs each section by default, the section's name, its minutes, and what it checks.
 # The section a-b is the function run_a_b of .ci/sections.sh.
 SECTIONS='run  lint-format        1  rustfmt
-run  lint-scripts       2  shellcheck, ruff, mypy, rubocop, eslint and tsc
+run  lint-scripts       2  shellcheck, ruff, mypy, rubocop, eslint, tsc, gofmt and go vet
 run  lint-clippy        4  clippy, for every package and with the mutants
 run  lint-docs          1  rustdoc
 run  lint-tidy          5  the rules of the repository, and the manual

@@ -21,7 +21,8 @@ UNLINTED=(
 
 run_lint_scripts() {
     local python=$target/linters/bin modules=$target/clients/node/node_modules files
-    install_packages shellcheck rubocop python3-venv redis-tools openssl
+    local skeleton=src/lab/course/scratch/handout/server.go
+    install_packages shellcheck rubocop python3-venv redis-tools openssl golang-go
     [[ -x $python/pip ]] || python3 -m venv "$target/linters"
     "$python/pip" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0 redis==8.1.0
     tests/clients/run --install --only ioredis
@@ -39,6 +40,9 @@ run_lint_scripts() {
     # redis-py has no annotations for execute_command.
     check "$python/mypy" --cache-dir "$target/mypy/recipes" --strict --allow-untyped-calls \
         src/docs/recipes/*.py
+
+    check diff <(gofmt "$skeleton") "$skeleton"
+    GOCACHE=$target/go check go vet "$skeleton"
 
     check rubocop --cache false --disable-pending-cops tests
 
@@ -278,7 +282,7 @@ run_course_exercises() {
 }
 
 run_course_scratch() {
-    install_packages default-jre-headless
+    install_packages default-jre-headless golang-go
     use_test_build
     python3 -B tests/course/scratch/run.py Soak
 }

@@ -37,7 +37,9 @@ fn the_core_passes_the_stages() {
 #[test]
 fn the_handout_is_short_and_needs_no_checkout() {
     let directory = tempfile::tempdir().expect("a directory");
-    for (language, skeleton, files) in [("python", "server.py", 4), ("rust", "server.rs", 6)] {
+    for (language, skeleton, files) in
+        [("python", "server.py", 4), ("rust", "server.rs", 6), ("go", "server.go", 6)]
+    {
         let arguments = ["exercise", "scratch", language, "--language", language];
         assert_eq!(lab(directory.path(), &arguments).0, Some(0));
         let copy = directory.path().join(language);

@@ -20,12 +20,14 @@ from pathlib import Path
 
 from variants import (
     CAUSES,
+    GO_ELECTION,
     HARMLESS,
     MAP_ORDER,
     MISTAKES,
     NO_SNAPSHOTS,
     STYLE_MISTAKES,
     STYLES,
+    edited,
     source,
 )
 
@@ -198,6 +200,12 @@ class Quick(Exercise):
 class Soak(Exercise):
     def test_the_rust_skeleton_lacks_only_raft(self):
         self.check_skeleton("rust")
+
+    def test_the_go_skeleton_lacks_only_raft(self):
+        self.check_skeleton("go")
+        server = self.directory / "server.go"
+        server.write_text(edited(server.read_text(), GO_ELECTION))
+        self.lab(0, "grade", ".", "--stage", "election")
 
     def test_every_style_passes(self):
         for style, edits in STYLES.items():

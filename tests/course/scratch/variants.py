@@ -326,9 +326,77 @@ CAUSES = {
 }
 
 
-def source(edits):
-    text = Path(__file__).with_name("solution.py").read_text()
+# Edits of the Go skeleton that solve the stage `election`.
+GO_ELECTION = [
+    ("type Server struct {", "type Server struct {\nticksLeft, votedFor int\nvotes map[int]bool"),
+    (
+        "onStart(disk []Record) {}",
+        """onStart(disk []Record) { s.resetTimer() }
+
+        func (s *Server) resetTimer() { s.ticksLeft = 10 + s.random%10 }
+
+        func (s *Server) broadcast(kind string) {
+            for _, id := range s.servers {
+                if id != s.me {
+                    s.send(id, Message{kind, s.term})
+                }
+            }
+        }
+
+        func (s *Server) countVote(from int) {
+            if s.votes[from] = true; len(s.votes) > len(s.servers)/2 {
+                s.role, s.ticksLeft = "leader", 0
+            }
+        }""",
+    ),
+    (
+        "onTick() {}",
+        """onTick() {
+            if s.ticksLeft--; s.ticksLeft > 0 {
+                return
+            }
+            if s.role == "leader" {
+                s.ticksLeft = 3
+                s.broadcast("Heartbeat")
+                return
+            }
+            s.role, s.term, s.votedFor, s.votes = "candidate", s.term+1, s.me, map[int]bool{}
+            s.resetTimer()
+            s.broadcast("RequestVote")
+            s.countVote(s.me)
+        }""",
+    ),
+    (
+        "onMessage(from int, message Message) {}",
+        """onMessage(from int, message Message) {
+            if message.Term > s.term {
+                s.role, s.term, s.votedFor = "follower", message.Term, 0
+                s.resetTimer()
+            }
+            switch {
+            case message.Term < s.term:
+                s.send(from, Message{"StaleTerm", s.term})
+            case message.Type == "Heartbeat":
+                s.role = "follower"
+                s.resetTimer()
+            case message.Type == "RequestVote" && (s.votedFor == 0 || s.votedFor == from):
+                s.votedFor = from
+                s.resetTimer()
+                s.send(from, Message{"Vote", s.term})
+            case message.Type == "Vote" && s.role == "candidate":
+                s.countVote(from)
+            }
+        }""",
+    ),
+]
+
+
+def edited(text, edits):
     for old, new in edits:
-        assert text.count(old) == 1, f"solution.py must have exactly one {old!r}"
+        assert text.count(old) == 1, f"the program must have exactly one {old!r}"
         text = text.replace(old, new)
     return text
+
+
+def source(edits):
+    return edited(Path(__file__).with_name("solution.py").read_text(), edits)

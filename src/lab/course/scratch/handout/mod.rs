@@ -12,6 +12,7 @@ pub const SUMMARY: &str = "Raft from scratch: a whole server of your own design,
 pub enum Language {
     Python,
     Rust,
+    Go,
 }
 
 /// Writes the exercise to the new or empty `directory`.
@@ -28,6 +29,12 @@ pub fn write(language: Language, directory: &Path) -> Result<(), CourseError> {
             ("Cargo.toml", include_str!("manifest.toml")),
             ("build", "#!/bin/sh\nexec cargo build --target-dir target\n"),
             ("run", "#!/bin/sh\nexec target/debug/server\n"),
+        ]),
+        Language::Go => texts.extend([
+            ("server.go", include_str!("server.go")),
+            ("go.mod", "module server\n\ngo 1.18\n"),
+            ("build", "#!/bin/sh\nexec go build -buildvcs=false -o target/server\n"),
+            ("run", "#!/bin/sh\nexec target/server\n"),
         ]),
     }
     let file = |text: &str| File { bytes: text.into(), is_executable: text.starts_with("#!") };
