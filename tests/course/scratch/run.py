@@ -137,6 +137,14 @@ class Quick(Exercise):
     def test_the_report_marks_the_wrong_vote(self):
         self.check_cause("no-election-restriction")
 
+    def test_a_stuck_follower_gets_its_lost_snapshot_named_and_no_needless_crash(self):
+        self.write(self.mistake("solution", "send-a-snapshot-only-once")[1])
+        report = self.lab(1, "grade", ".", *RUN, "--stage", "snapshots").stdout
+        self.assertIn("Preparing the report", report)
+        stuck = re.search(r"but (n\d) does not apply all requests", report)[1]
+        self.assertRegex(report, rf"InstallSnapshot from n\d to {stuck}, sent in step \d+")
+        self.assertNotIn("crashes", str(self.recording(report)["faults"]))
+
     def test_retries_and_snapshots_catch_a_second_execution(self):
         self.check_mistake("solution", "detect-retries-on-arrival")
         self.check_mistake("solution", "snapshot-without-sessions")

@@ -297,6 +297,22 @@ SNAPSHOT_MISTAKES = {
 }
 MISTAKES |= {name: ("snapshots", *edits) for name, edits in SNAPSHOT_MISTAKES.items()}
 
+# After its first snapshot to a follower, a leader only keeps that follower from campaigning.
+SOLUTION_MISTAKES["send-a-snapshot-only-once"] = (
+    "snapshots",
+    ("self.ticks_left = 0", "self.ticks_left, self.sent = 0, set()"),
+    (
+        'self.post(peer, "InstallSnapshot",',
+        'kind = "Idle" if (self.term, peer) in self.sent else "InstallSnapshot"\n'
+        "            self.sent.add((self.term, peer))\n"
+        "            self.post(peer, kind,",
+    ),
+    (
+        'match message["type"]:',
+        'match message["type"]:\n            case "Idle": self.reset_timer()',
+    ),
+)
+
 STYLE_MISTAKES = {"solution": SOLUTION_MISTAKES, "figure-2": {}, "pre-vote": {}}
 
 # With PreVote, a follower that times out too early does not disturb its leader.

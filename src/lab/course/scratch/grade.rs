@@ -1,5 +1,6 @@
 //! Gives each stage its verdict: with an explanation for a student, or as JSON for a teacher.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Write};
 
@@ -13,7 +14,8 @@ use super::replay;
 use super::schedule::Stage;
 use super::search::{Outcome, run_seed};
 use crate::config::limits::{GRADER_STEPS_SHOWN_MAX, SCRATCH_SEEDS};
-use crate::lab::course::engine::recording::Recording;
+use crate::lab::course::engine::Packet;
+use crate::lab::course::engine::recording::{Recording, Scene};
 use crate::lab::course::grader::RECORDING_ELEMENT;
 use crate::lab::course::handout;
 use crate::raft::types::ServerId;
@@ -67,6 +69,8 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
         }
         output.flush()?;
         if is_first_failure && outcome.is_repeatable() {
+            writeln!(output, "{:13}Preparing the report, which may take half a minute.", "")?;
+            output.flush()?;
             outcome.shrink(&mut quiet);
             let recorded = outcome.record(&mut quiet);
             outcome = if recorded.result.is_err() { recorded } else { outcome };
@@ -99,17 +103,18 @@ fn cost_per_write(runs: &[Cost]) -> Option<(usize, usize)> {
 fn explain(grading: &Grading, mut outcome: Outcome, output: &mut dyn Write) -> io::Result<()> {
     let Err(Violation { property, mut detail }) = outcome.result.clone() else { return Ok(()) };
     if outcome.is_stuck() {
-        let Recovery { scenes: faulty, stuck_at, .. } = outcome.trace.recovery;
+        let Recovery { scenes: faulty, stuck_at, stuck_server, .. } = outcome.trace.recovery;
         let Trace { scenes, mistake, .. } = &mut outcome.trace;
         if let Some(request) = scenes[faulty..stuck_at].last().filter(|it| it.topic == "client") {
             let text = "never serves this request, for a reason that no reported state shows";
             mistake.get_or_insert((format!("{} {text}", request.server), stuck_at));
         }
         let guilty = mistake.as_ref().map_or(0, |it| it.1);
-        scenes.truncate(guilty.max(stuck_at + RECOVERY_STEPS_SHOWN));
         detail += &format!(
             ".\nThe recovery follows step {faulty}, and makes no progress after step {stuck_at}"
         );
+        detail += &stuck_server.map(|it| lost_messages(scenes, stuck_at, it)).unwrap_or_default();
+        scenes.truncate(guilty.max(stuck_at + RECOVERY_STEPS_SHOWN));
     }
     writeln!(output, "\n  {}\n", detail.replace('\n', "\n  "))?;
     let (seed, size, scenes) = (outcome.seed, outcome.size, &outcome.trace.scenes);
@@ -132,6 +137,28 @@ fn explain(grading: &Grading, mut outcome: Outcome, output: &mut dyn Write) -> i
         }
     }
     writeln!(output, "  replay  {} --stage {stage} --seed {seed}\n", grading.command)
+}
+
+/// The last lost message of each type that the first `count` steps have sent to or from a server.
+/// It may be long before the steps that the report shows.
+fn lost_messages(scenes: &[Scene], count: usize, server: ServerId) -> String {
+    let received = BTreeSet::from_iter(scenes.iter().filter_map(|it| it.received));
+    let steps = (1..=count).zip(scenes);
+    let sent = steps.flat_map(|(step, it)| it.sent.iter().map(move |packet| (step, packet)));
+    let (mut lines, mut types) = (Vec::new(), BTreeSet::new());
+    for (position, (step, packet)) in Vec::from_iter(sent).into_iter().enumerate().rev() {
+        let Packet { from, to, kind, .. } = packet;
+        if [from, to].contains(&&server)
+            && !received.contains(&position)
+            && types.insert((kind, *to == server))
+        {
+            lines.insert(0, format!("\n  {kind} from {from} to {to}, sent in step {step}"));
+        }
+    }
+    match lines.is_empty() {
+        true => String::new(),
+        false => format!(".\nThe last lost message of each type at {server}:{}", lines.concat()),
+    }
 }
 
 /// Prints the steps that lead to the first mistake, and those that lead to the violation.

@@ -27,21 +27,43 @@ pub struct Recovery {
     pub scenes: usize,
     /// The scene from which the servers have made no more progress.
     pub stuck_at: usize,
+    /// The server that the others are waiting for.
+    pub stuck_server: Option<ServerId>,
+}
+
+/// How the faults of a seed end.
+struct Plan {
+    has_crashes: bool,
+    /// At first, only a majority can reach each other.
+    is_partitioned: bool,
+    keeps_leader: bool,
 }
 
 impl Cluster<'_, '_> {
-    /// Ends the faults, and checks Liveness. A minority may stay behind until the last recovery.
+    /// Ends the faults, sometimes with a crash of all servers, and checks Liveness. The crashes
+    /// are not part of the recovery, so shrinking removes those that play no part.
     pub fn recover(&mut self, is_last: bool) -> Check {
-        let (steps, condensed) = (self.trace.steps.len(), self.trace.condensed.len());
-        let scenes = self.trace.scenes.len();
-        self.trace.recovery = Recovery { is_last, steps, condensed, scenes, stuck_at: scenes };
-        let (mut ids, mut rng) = (self.ids(), Rng(if is_last { !self.seed } else { self.seed }));
+        if self.plan(is_last).has_crashes {
+            self.at_each(&self.ids(), Action::Restart)?;
+        }
+        self.check_liveness(is_last)
+    }
+
+    fn plan(&self, is_last: bool) -> Plan {
+        let mut rng = Rng(if is_last { !self.seed } else { self.seed });
         // A new leader would repair a follower that has lost a snapshot after acknowledging it.
         let keeps_leader = self.stage == Stage::Snapshots && self.seed % 12 == 9;
-        if self.stage >= Stage::Persistence && !keeps_leader && rng.percent(40) {
-            self.at_each(&ids, Action::Restart)?;
-        }
+        let has_crashes = self.stage >= Stage::Persistence && !keeps_leader && rng.percent(40);
         let is_partitioned = keeps_leader || self.seed > 3 && rng.percent(40);
+        Plan { has_crashes, is_partitioned, keeps_leader }
+    }
+
+    /// A minority may stay behind until the last recovery.
+    pub fn check_liveness(&mut self, is_last: bool) -> Check {
+        let (steps, condensed) = (self.trace.steps.len(), self.trace.condensed.len());
+        let scenes = self.trace.scenes.len();
+        self.trace.recovery = Recovery { is_last, steps, condensed, scenes, ..Recovery::default() };
+        let (mut ids, Plan { is_partitioned, keeps_leader, .. }) = (self.ids(), self.plan(is_last));
         if is_partitioned {
             // The majority that knows the least must still have everything that was applied.
             ids.sort_by_key(|id| (self.servers[id].applied, self.servers[id].role == Role::Leader));
@@ -69,8 +91,8 @@ impl Cluster<'_, '_> {
                 (done, pending) = (done + usize::from(is_done), None);
             }
             let is_behind = |id: &&ServerId| self.servers[id].applied < self.history.applied.len();
-            missing = if tick < since + stable_ticks {
-                format!("no leader lasts for {stable_ticks} ticks")
+            (self.trace.recovery.stuck_server, missing) = if tick < since + stable_ticks {
+                (None, format!("no leader lasts for {stable_ticks} ticks"))
             } else if let Some(&operation) = operations.get(done) {
                 if pending.is_none() {
                     let action =
@@ -78,11 +100,11 @@ impl Cluster<'_, '_> {
                     self.next((leader, action))?;
                     pending = self.history.awaited;
                 }
-                format!("the leader {leader} does not serve a {operation}")
+                (Some(leader), format!("the leader {leader} does not serve a {operation}"))
             } else if let Some(id) = ids.iter().find(is_behind) {
-                format!("{id} does not apply all requests")
+                (Some(*id), format!("{id} does not apply all requests"))
             } else if let Some(id) = ids.iter().find(|&&id| self.needs_compaction(id)) {
-                format!("{id} keeps over {SCRATCH_COMPACTED_BYTES_MAX} bytes on its disk")
+                (None, format!("{id} keeps over {SCRATCH_COMPACTED_BYTES_MAX} bytes on its disk"))
             } else {
                 return Ok(());
             };

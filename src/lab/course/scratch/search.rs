@@ -100,7 +100,8 @@ impl Outcome {
     fn vary(&self, pool: &mut Pool, mode: Mode, size: u32, steps: &[Step]) -> Outcome {
         run(Cluster::new(pool, mode, self.stage, self.seed, size), |cluster| {
             steps.iter().try_for_each(|&step| cluster.execute(step))?;
-            if self.is_stuck() { cluster.recover(self.trace.recovery.is_last) } else { Ok(()) }
+            let is_last = self.trace.recovery.is_last;
+            if self.is_stuck() { cluster.check_liveness(is_last) } else { Ok(()) }
         })
     }
 
