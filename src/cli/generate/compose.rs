@@ -21,10 +21,7 @@ const PASSWORD_FROM_VARIABLES: &str = r#"      if [ -n "$$RAFT_PASSWORD" ]; then
         (umask 077; printf %s "$$RAFT_PASSWORD" > "$$RAFT_PASSWORD_FILE")
       fi
       if [ -n "$$RAFT_PASSWORD_FILE" ]; then
-        printf '
-[auth]
-password_file = "%s"
-' "$$RAFT_PASSWORD_FILE" >> "$$RAFT_SERVER_CONFIG"
+        printf '\n[auth]\npassword_file = "%s"\n' "$$RAFT_PASSWORD_FILE" >> "$$RAFT_SERVER_CONFIG"
       fi
 "#;
 

@@ -50,6 +50,23 @@ fn to_json(file: &Path) -> String {
 
 #[test]
 #[ignore = "tools: needs python3-yaml"]
+fn each_server_of_a_compose_file_gets_the_whole_entry_point() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    for arguments in [&["compose"][..], &["compose", "--secure"]] {
+        let output = Command::new(env!("CARGO_BIN_EXE_raft-server"))
+            .arg("generate")
+            .args(arguments)
+            .output();
+        let file = directory.path().join("compose.yml");
+        fs::write(&file, output.expect("start the binary").stdout).expect("a file");
+        let [compose]: [Value; 1] = serde_json::from_str(&to_json(&file)).expect("one object");
+        let script = compose["services"]["raft3"]["entrypoint"][2].as_str().expect("a script");
+        assert!(script.ends_with("exec \"$$0\" \"$$@\"\n"), "{script}");
+    }
+}
+
+#[test]
+#[ignore = "tools: needs python3-yaml"]
 fn the_network_policy_opens_the_peer_port_only_to_the_servers() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let (file, binary) = (directory.path().join("raft.yml"), env!("CARGO_BIN_EXE_raft-server"));
