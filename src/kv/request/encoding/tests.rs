@@ -21,6 +21,22 @@ fn any_write() -> impl Strategy<Value = Write> {
 
 const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, serial: 9 };
 
+/// The key that the applier should prefetch for a command.
+fn prefetched_key(command: Command) -> Option<Bytes> {
+    match command {
+        Command::Set { key, .. }
+        | Command::Increment { key, .. }
+        | Command::CompareAndSet { key, .. }
+        | Command::Expire { key, .. }
+        | Command::GetAndExpire { key, .. }
+        | Command::Persist { key }
+        | Command::GetAndDelete { key }
+        | Command::DeleteIfEqual { key, .. } => Some(key),
+        Command::Delete { mut keys } if keys.len() == 1 => keys.pop(),
+        _ => None,
+    }
+}
+
 proptest! {
     /// Every server applies the write that the gateway tagged.
     #[test]
@@ -35,7 +51,7 @@ proptest! {
         prop_assert_eq!(decode(&bytes), Ok((REQUEST, 4, write)));
         prop_assert_eq!(decode_shared(&bytes), decode(&bytes));
         let key = match decode(&bytes) {
-            Ok((_, _, Write::Command(Command::Set { key, .. }))) => Some(key),
+            Ok((_, _, Write::Command(command))) => prefetched_key(command),
             _ => None,
         };
         let body = super::decode_committed(1, &bytes);
