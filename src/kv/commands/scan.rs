@@ -14,7 +14,7 @@ use crate::kv::glob;
 use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, KeySubset, Query};
-use crate::kv::store::Store;
+use crate::kv::store::{Store, scan_position};
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V1 in Scan;
@@ -117,16 +117,15 @@ impl Store {
         keys.map(|(key, found)| (key, found.is_some()))
     }
 
-    /// The keys from a cursor on. Each comes with its position, and with whether it has not
-    /// expired.
-    pub(super) fn keys_from(&self, cursor: u64) -> impl Iterator<Item = (u64, Slice<'_>, bool)> {
-        self.in_scan_order(cursor).map(|(position, key, found)| (position, key, found.is_some()))
+    /// The keys from a cursor on. Each comes with whether it has not expired.
+    pub(super) fn keys_from(&self, cursor: u64) -> impl Iterator<Item = (Slice<'_>, bool)> {
+        self.in_scan_order(cursor).map(|(key, found)| (key, found.is_some()))
     }
 }
 
 /// One page of SCAN. It is shorter than `count` if the work budget is.
 pub(super) fn page<'a>(
-    mut candidates: impl Iterator<Item = (u64, Slice<'a>, bool)>,
+    mut candidates: impl Iterator<Item = (Slice<'a>, bool)>,
     pattern: Option<&Bytes>,
     count: usize,
     context: &mut QueryContext,
@@ -168,7 +167,7 @@ enum PageCharge {
 /// that match. Keys with equal positions are never split across pages, because a cursor could not
 /// say where to continue.
 fn collect_page(
-    candidates: &mut dyn Iterator<Item = (u64, Slice<'_>, bool)>,
+    candidates: &mut dyn Iterator<Item = (Slice<'_>, bool)>,
     pattern: Option<&Bytes>,
     work_max: usize,
     charge: &mut dyn FnMut(PageCharge) -> Result<(), Failure>,
@@ -176,12 +175,14 @@ fn collect_page(
     let glob = pattern.map(|pattern| glob::Pattern::new(pattern));
     let (mut work_done, mut last, mut next_cursor) = (0, None, 0);
     let mut keys = Vec::new();
-    for (position, key, is_wanted) in candidates {
-        if work_done >= work_max && last != Some(position) {
-            next_cursor = position;
+    // This hashes the whole key, which is not charged, so only the end of a page calls it.
+    let position = |key: Slice<'_>| scan_position(&key);
+    for (key, is_wanted) in candidates {
+        if work_done >= work_max && last.map(position) != Some(position(key)) {
+            next_cursor = position(key);
             break;
         }
-        last = Some(position);
+        last = Some(key);
         let work = work(&key, pattern);
         charge(PageCharge::Work(work))?;
         work_done += work;
@@ -233,10 +234,9 @@ fn scan_type(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let count = arguments.count(1, "syntax error")?.min(SCAN_COUNT_MAX);
     let pattern = arguments.keyword("MATCH").then(|| arguments.word()).transpose()?;
     arguments.finish()?;
-    let listed = reader.store.in_scan_order(cursor).filter(|(_, key, _)| reader.may_list(key));
-    let mut candidates = listed.map(|(position, key, found)| {
-        (position, key, found.is_some_and(|found| is(wanted, found.value.type_name())))
-    });
+    let listed = reader.store.in_scan_order(cursor).filter(|(key, _)| reader.may_list(key));
+    let mut candidates = listed
+        .map(|(key, found)| (key, found.is_some_and(|found| is(wanted, found.value.type_name()))));
     reader.budget.charge(Step::CompileGlob, pattern.map_or(0, |it| it.len()))?;
     let matching = pattern.map_or(0, |_| reader.budget.visits_of(Step::MatchGlob));
     let visits = 1 + reader.budget.visits_of(Step::NextKey) + matching;
@@ -261,7 +261,7 @@ impl Store {
     ) -> Executed {
         match (query, subset) {
             (Query::Scan { cursor, pattern, count }, Some(KeySubset { contains, .. })) => {
-                let keys = self.keys_from(*cursor).filter(|(_, key, _)| contains(key));
+                let keys = self.keys_from(*cursor).filter(|(key, _)| contains(key));
                 page(keys, pattern.as_ref(), *count, context)
             }
             (Query::Keys { pattern }, Some(KeySubset { contains, prefixes })) => {

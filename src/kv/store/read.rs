@@ -34,15 +34,12 @@ impl Store {
         self.table.in_key_order(from).map(|row| self.row(row))
     }
 
-    /// Like `in_key_order`, but in SCAN order and with each key's position.
+    /// Like `in_key_order`, but in SCAN order, starting at `position`.
     pub(in crate::kv) fn in_scan_order(
         &self,
         position: u64,
-    ) -> impl Iterator<Item = (u64, Slice<'_>, Option<Found<'_>>)> {
-        self.table.in_scan_order(position).map(|(position, row)| {
-            let (key, found) = self.row(row);
-            (position, key, found)
-        })
+    ) -> impl Iterator<Item = (Slice<'_>, Option<Found<'_>>)> {
+        self.table.in_scan_order(position).map(|row| self.row(row))
     }
 
     /// Like `in_key_order`, but starts after `rank` keys, expired keys included.

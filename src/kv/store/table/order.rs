@@ -71,10 +71,10 @@ impl Table {
     pub(in crate::kv::store) fn in_scan_order(
         &self,
         position: u64,
-    ) -> impl Iterator<Item = (u64, RowNumber)> {
+    ) -> impl Iterator<Item = RowNumber> {
         let rank = self.positions.rank(Position(position), &[], &self.rows);
         let rows = self.positions.iter_from(rank).map(|(_, row)| row);
-        self.prefetching(rows, Purpose::List).map(|row| (scan_position(self.rows.key(row)), row))
+        self.prefetching(rows, Purpose::List)
     }
 
     /// Iterates in the order of deadlines, starting at `from`.

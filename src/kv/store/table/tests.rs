@@ -70,7 +70,7 @@ impl Pair {
             all.sort();
             all
         };
-        let with_key = |(number, row)| (number, key(row));
+        let with_key = |row| (scan_position(key(row)), key(row));
         assert!(table.in_scan_order(0).map(with_key).eq(sorted(&|key| Some(scan_position(key)))));
         let by_deadline = table.in_deadline_order(0.into()).map(|(at, row)| (at.into(), key(row)));
         assert!(by_deadline.eq(sorted(&|key| model[key].2.map(u64::from))));
@@ -232,11 +232,12 @@ fn a_row_is_charged_the_same_whatever_it_takes() {
 fn a_scan_resumes_at_any_position_among_keys_that_differ_only_in_their_last_bytes() {
     let mut pair = Pair::default();
     (0..300).for_each(|it| pair.put(format!("key:{}", it * 7 % 300).as_bytes(), vec![], 1, None));
-    let all = Vec::from_iter(pair.table.in_scan_order(0));
+    let with_position = |row| (scan_position(pair.table.get(row).key.get()), row);
+    let all = Vec::from_iter(pair.table.in_scan_order(0).map(with_position));
     let nearby = all.iter().flat_map(|(position, _)| [*position, position + 1]);
     for cursor in nearby.chain([1, 1 << 53, u64::MAX]) {
         let expected = all.iter().find(|(position, _)| *position >= cursor);
-        assert_eq!(pair.table.in_scan_order(cursor).next().as_ref(), expected);
+        assert_eq!(pair.table.in_scan_order(cursor).next().map(with_position).as_ref(), expected);
     }
 }
 
