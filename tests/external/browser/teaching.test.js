@@ -44,7 +44,9 @@ test('a teacher breaks and repairs a cluster from the page', async (t) => {
     await button('Crash').click();
     await server(1, 'crashed').waitFor();
     await verdict(/^n[23] leads term \d+; 2 of 3 servers answer$/);
-    assert.notEqual(await cluster.send(1, 'PING').catch(() => ''), '+PONG');
+    // A server announces its crash first, so the page can show it before the server is silent.
+    const isSilent = async () => (await cluster.send(1, 'PING').catch(() => '')) !== '+PONG';
+    await waitFor('the crash of n1', isSilent);
     await page.reload();
     await server(1, 'crashed').click();
     await button('Restart').click();
