@@ -54,17 +54,22 @@ impl ClientLoad {
         self.used_bytes.saturating_sub(self.borrowable_bytes())
     }
 
-    /// What the connection takes from the others. Slow clients take nothing if they can borrow most
-    /// of their memory, and leave the others half of the budget.
-    fn counted_of(&self, stall: Stall) -> usize {
+    /// What the connection has not borrowed. Slow clients borrow all that they may if that is most
+    /// of their memory, and leaves the others half of the budget.
+    fn unborrowed_of(&self, stall: Stall) -> usize {
         let can_borrow = self.slow_bytes - self.borrowable_bytes()
             <= self.borrowable_bytes().min(self.limit_bytes / 2);
         stall.bytes - if can_borrow { stall.slow_bytes } else { 0 }
     }
 
+    /// What the connection takes from the others, and so what its eviction gives them.
+    fn counted_of(&self, stall: Stall) -> usize {
+        self.unborrowed_of(stall).min(stall.bytes - stall.repeated_bytes)
+    }
+
     /// Whether the connection's memory is borrowed, apart from its buffers for requests.
     pub fn lends_to(&self, stall: Stall) -> bool {
-        self.counted_of(stall) < stall.bytes / 4
+        self.unborrowed_of(stall) < stall.bytes / 4
     }
 
     /// The connections that may be evicted, in order. `timeout` applies to the largest.
@@ -90,9 +95,8 @@ impl ClientLoad {
     /// Whether a candidate must still go, after the evictions before it. The others can exceed the
     /// budget without waiting, because a single GET needs no reservation.
     pub fn needs_memory_of(&self, stall: Stall) -> bool {
-        let own_bytes = self.counted_of(stall).min(stall.bytes - stall.repeated_bytes);
         let is_needed = self.waiting > usize::from(stall.is_waiting)
-            || self.counted_bytes().saturating_sub(own_bytes) > self.limit_bytes
+            || self.counted_bytes().saturating_sub(self.counted_of(stall)) > self.limit_bytes
             || self.is_recalled && self.used_bytes > self.allowed_bytes;
         is_needed && !self.lends_to(stall)
     }

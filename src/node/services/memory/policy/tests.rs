@@ -202,6 +202,8 @@ fn a_stalled_client_is_evicted_only_if_that_helps_others_that_lack_memory() {
         (stall(4000, 3000), stall(100, 3000), load(60, 200, 5), load(32, 32, 1));
     let by_setting = |kib: usize| Stall { slow_bytes: kib << 10, has_overdraft: true, ..worker };
     let recalled = |load| ClientLoad { is_recalled: true, ..load };
+    let repeating =
+        |kib: usize| Stall { repeated_bytes: (99 * kib) << 10, ..stall(100 * kib, 3000) };
     for (case, load, stalls, expected) in [
         ("paused pipelines on an empty server", spare, vec![worker; 15], vec![]),
         ("beyond an explicit budget", spare, vec![by_setting(0)], vec![0]),
@@ -219,12 +221,9 @@ fn a_stalled_client_is_evicted_only_if_that_helps_others_that_lack_memory() {
         ("nobody needs the rest", load(195, 200, 0), vec![worker], vec![]),
         ("a lone pipeline", full, vec![Stall { is_waiting: true, ..worker }], vec![]),
         ("a lone long reply", load(35, 32, 0), vec![worker], vec![]),
-        (
-            "it repeats one short value",
-            load(35, 32, 0),
-            vec![Stall { repeated_bytes: 3900 << 10, ..worker }],
-            vec![0],
-        ),
+        ("it repeats one long value", load(40, 32, 0), vec![repeating(4000)], vec![0]),
+        ("it repeats one short value", load(40, 32, 0), vec![repeating(200)], vec![]),
+        ("repeats do not spare the others", full, vec![repeating(200), worker], vec![1]),
         ("many unread GETs", load(60, 32, 0), vec![worker], vec![0]),
         ("a large request recalls memory", recalled(load(62, 60, 0)), vec![worker], vec![0]),
         ("it has got enough", recalled(load(58, 60, 0)), vec![worker], vec![]),
