@@ -20,6 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn start(cluster: &Cluster, ids: &[usize]) {
     ids.iter().for_each(|id| cluster.serve_after(*id, CAP));
+    // Recovery copies and syncs the newest segment, which is no part of the time for an election.
+    ids.iter().for_each(|id| _ = wait_for("the server starts", TIMEOUT, || cluster.status(*id)));
     cluster.wait_until_settled();
 }
 
