@@ -74,7 +74,9 @@ fn servers_killed_while_they_compact_start_again() {
             cluster.kill(victim);
             cluster.leader();
             cluster.serve(victim);
-            wait_for("the restarted server answers", LEADER_TIMEOUT, || cluster.status(victim));
+            wait_for("the restarted server answers", cluster.start_timeout(), || {
+                cluster.status(victim)
+            });
         }
     });
     observed.check();
@@ -157,7 +159,7 @@ fn recovery_removes_an_obsolete_snapshot_first() {
     assert!(!older.exists(), "{}", String::from_utf8_lossy(&refused.stderr));
     fs::remove_dir(&obstacle).expect("remove the obstacle");
     cluster.serve(1);
-    wait_for("the server is up", LEADER_TIMEOUT, || cluster.status(1));
+    wait_for("the server is up", cluster.start_timeout(), || cluster.status(1));
     assert_eq!(cluster.client(1).retry("DBSIZE"), ":300");
 }
 

@@ -71,7 +71,9 @@ fn killed_under_load(servers: usize, role: fn(&Cluster) -> usize) {
             cluster.leader();
             let_load_run();
             cluster.serve(victim);
-            wait_for("the restarted server answers", LEADER_TIMEOUT, || cluster.status(victim));
+            wait_for("the restarted server answers", cluster.start_timeout(), || {
+                cluster.status(victim)
+            });
         }
         let_load_run();
     });
