@@ -156,16 +156,22 @@ def deliver(load, cluster):
 def run(load, program):
     """Returns the missing replies or messages, and the peak memory in MiB."""
     with servers.Cluster(1, SETTINGS, program, load.memory_mib) as cluster:
-        samples, process = [], cluster.processes[1]
+        process, is_done = cluster.processes[1], threading.Event()
+        samples = [used_mib(process, cluster.ports[0])]
 
         def sample():
             with contextlib.suppress(OSError):  # the process has ended
-                while True:
+                while not is_done.is_set():
                     samples.append(used_mib(process, cluster.ports[0]))
-                    time.sleep(0.1)
+                    is_done.wait(0.1)
 
-        threading.Thread(target=sample, daemon=True).start()
-        return deliver(load, cluster), round(max(samples))
+        sampler = threading.Thread(target=sample, daemon=True)
+        sampler.start()
+        missing = deliver(load, cluster)
+        # On a host with many sockets, one sample can take longer than a short load.
+        is_done.set()
+        sampler.join()
+        return missing, round(max(samples))
 
 
 def compare_load(load):
