@@ -3,7 +3,7 @@
 //! modes.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use raft_server::raft::durability::{Write, WriteTicket};
@@ -309,8 +309,14 @@ fn an_unsafe_directory_gets_a_warning_and_a_read_only_one_is_refused() {
         assert_eq!(directory::warnings(&path), [""; 0]);
         let touched = path.join(name);
         let mode = touched.metadata().expect("it exists").permissions().mode();
-        for others in [0o002, 0o020] {
-            set_mode(&touched, mode | others);
+        set_mode(&touched, mode | 0o002);
+        assert_warns(&path, name);
+        set_mode(&touched, mode | 0o020);
+        // An ordinary user often has a group of the same number, which has no other members.
+        let metadata = touched.metadata().expect("it exists");
+        if metadata.uid() != 0 && metadata.gid() == metadata.uid() {
+            assert_eq!(directory::warnings(&path), [""; 0]);
+        } else {
             assert_warns(&path, name);
         }
         set_mode(&touched, mode);
