@@ -74,7 +74,7 @@ fn upgrade_under_load_from(Release { name, cluster_version: old, binary }: Relea
 #[test]
 #[ignore = "release: needs the released binaries"]
 fn releases_since_cluster_version_7_accept_a_generated_configuration() {
-    // `--backups` also sets one key of release 0.1.6, as `upgrading.md` says.
+    // `--backups` also sets `wait_for_restore`, which releases before 0.1.6 refuse.
     let script = r#"for options in '' '--secure --hosts a,b,c --backups /mnt/backups'; do
             "$0" generate config $options | grep -v '^wait_for_restore =' |
                 "$1" serve --check-config --config -

@@ -54,8 +54,8 @@ impl ClientLoad {
         self.used_bytes.saturating_sub(self.borrowable_bytes())
     }
 
-    /// What the connection has not borrowed. Slow clients borrow all that they may if that is most
-    /// of their memory, and leaves the others half of the budget.
+    /// What the connection has not borrowed. Its `slow_bytes` count as borrowed if the slow clients
+    /// can borrow most of their memory, and leave the others half of the budget.
     fn unborrowed_of(&self, stall: Stall) -> usize {
         let can_borrow = self.slow_bytes - self.borrowable_bytes()
             <= self.borrowable_bytes().min(self.limit_bytes / 2);
