@@ -32,6 +32,8 @@ WHOLE = {
     "cluster": ["leader-killed", "follower-killed", "leader-killed", "rolling-restart"],
     # Only the server can make these clients leave in time.
     "long-timeouts": ["leader-cut-off", "leader-removed"],
+    # ioredis does not hear of the failover, as if its subscriptions had failed.
+    "unannounced": ["leader-silent"],
 }
 SHORT = {
     "sentinel": ["leader-silent", "leader-hung-disk", "majority-down"],

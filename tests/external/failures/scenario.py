@@ -63,6 +63,9 @@ class Scenario:
             self.cluster.call(place, "RAFT", "SNAPSHOT")
         if self.mode == "proxy":  # the failures choose their server by its role
             self.cluster.tool("leader", "transfer", self.cluster.place_behind_proxy())
+        if self.mode == "unannounced":  # ioredis subscribes again only after a minute
+            for place in self.cluster.places:
+                assert self.cluster.call(place, "CLIENT", "KILL", "TYPE", "pubsub") > 0
         since = time.monotonic()
         with FAILURES[failure](self.cluster) as outage_s:
             time.sleep(FAILURE_S_MIN)

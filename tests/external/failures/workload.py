@@ -23,6 +23,8 @@ def start(cluster, mode, is_whole):
     prepare(mode)
     if mode == "long-timeouts":
         return list(other_languages(7300, timeout_s=60))
+    if mode == "unannounced":
+        return [bullmq()]
     programs = list(writers())
     if mode in ("sentinel", "proxy", "tls"):
         programs += [*coordination(cluster, mode), *queues(mode, is_whole)]
@@ -69,10 +71,14 @@ def coordination(cluster, mode):
     yield LockCommand("lock", "`raft-server lock`", ["sh", PROGRAMS / "contenders.sh", *lock])
 
 
+def bullmq():
+    active = ["LRANGE", "bull:mail:active", 0, -1]
+    return Queue("bullmq", ["node", PROGRAMS / "bullmq_jobs.js"], active)
+
+
 def queues(mode, is_whole):
     yield Queue("celery", [PYTHON, PROGRAMS / "celery_jobs.py"], ["HVALS", "unacked"])
-    active = ["LRANGE", "bull:mail:active", 0, -1]
-    yield Queue("bullmq", ["node", PROGRAMS / "bullmq_jobs.js"], active)
+    yield bullmq()
     if is_whole:
         unacknowledged = ["HVALS", "dramatiq:default.msgs"]
         yield Queue("dramatiq", [PYTHON, PROGRAMS / "dramatiq_jobs.py"], unacknowledged)

@@ -11,6 +11,7 @@ const connection = {
   name: 'mymaster',
   sentinels: WORKLOAD_PORTS.split(',').map((port) => ({ host: '127.0.0.1', port: Number(port) })),
   db: Number(WORKLOAD_DATABASE),
+  socketTimeout: 15000,
   sentinelCommandTimeout: 500,
   failoverDetector: true,
   maxRetriesPerRequest: null,
