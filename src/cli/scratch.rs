@@ -21,6 +21,9 @@ pub struct ScratchArguments {
     /// For scratch: also grade the stages retries and snapshots
     #[arg(long, conflicts_with = "stage")]
     all: bool,
+    /// For scratch: repeat the scenarios with every deviation, and not only with a part
+    #[arg(long)]
+    thorough: bool,
     /// For scratch: print only the scores, as JSON
     #[arg(long)]
     json: bool,
@@ -59,8 +62,8 @@ pub fn exercise(language: Option<Language>, directory: Option<&Path>) -> Result<
 impl ScratchArguments {
     /// Whether the options or the directory call for this exercise's grader.
     pub fn apply_to(&self, directory: &Path) -> bool {
-        let has_option = self.run.is_some() || self.stage.is_some() || self.all || self.json;
-        has_option || Program::is_in(directory)
+        let has_flag = self.all || self.thorough || self.json;
+        has_flag || self.run.is_some() || self.stage.is_some() || Program::is_in(directory)
     }
 
     /// `command` is the command line so far, for the report's advice.
@@ -77,7 +80,8 @@ impl ScratchArguments {
         let program = &Program::prepare(directory, self.run.as_deref())?;
         let mut stages = Stage::value_variants().to_vec();
         stages.retain(|&it| self.stage.map_or(self.all || it <= Stage::Reads, |only| it == only));
-        let grading = Grading { program, stages, seed, seed_count, is_json: self.json, command };
+        let (is_thorough, is_json) = (self.thorough, self.json);
+        let grading = Grading { program, stages, seed, seed_count, is_thorough, is_json, command };
         Ok(if scratch::grade(&grading, &mut Stdout::default())? { OK } else { FAILED })
     }
 }

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 /// Each stage simulates the seeds from 1 to this number.
-pub const SCRATCH_SEEDS: u64 = 100;
+pub const SCRATCH_SEEDS: u64 = 96;
+
+/// The same for the stage `snapshots`.
+pub const SCRATCH_SNAPSHOT_SEEDS: u64 = 48;
 
 /// How long a student's program may take to answer one event, including its own startup.
 pub const SCRATCH_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -108,6 +108,7 @@ class Exercise(unittest.TestCase):
             print(f"{style}, {name}: seed {failure['seed']}, {failure['property']}")
             # An edit that merely broke the program would prove nothing.
             self.assertNotIn("The program", failure["property"], failure["detail"])
+            return failure
 
     def check_skeleton(self, language):
         self.lab(0, "exercise", "scratch", ".", "--language", language)
@@ -134,6 +135,30 @@ class Quick(Exercise):
         self.check_mistake("pipelined", "install-drops-suffix")
         self.check_mistake("solution", "snapshot-without-vote")
 
+    def test_deviations_reach_a_slow_install_and_a_late_first_append(self):
+        failure = self.check_mistake("solution", "slow-install-drops-later-entries")
+        self.assertRegex(failure["deviation"], "InstallSnapshot .* stays pending")
+        failure = self.check_mistake("solution", "append-the-first-entries-after-a-snapshot")
+        self.assertRegex(failure["deviation"], "AppendEntries .* arrives much later")
+
+    def test_a_log_ends_one_entry_before_the_snapshot(self):
+        _, edits = self.mistake("solution", "append-the-last-entry-of-the-snapshot")
+        failure = self.scores(1, edits, "--stage", "snapshots", "--seed", "6")["stages"][0][
+            "failure"
+        ]
+        self.assertIn("one entry before the snapshot", failure["scenario"])
+        self.assertNotIn("The program", failure["property"])
+
+    def test_thorough_takes_every_deviation_and_shows_its_progress(self):
+        self.write([])
+        options = ["grade", ".", *RUN, "--stage", "replication", "--seeds", "4"]
+        counts = r"4 seeds, (\d+) of (\d+) deviations"
+        part, possible = re.search(counts, self.lab(0, *options).stdout).groups()
+        thorough = self.lab(0, *options, "--thorough")
+        self.assertTrue(0 < int(part) < int(possible) / 2, (part, possible))
+        self.assertEqual(re.search(counts, thorough.stdout).groups(), (possible, possible))
+        self.assertIn(f"50 of {possible} deviations", thorough.stderr)
+
     def test_the_report_marks_the_wrong_vote(self):
         self.check_cause("no-election-restriction")
 
@@ -141,9 +166,21 @@ class Quick(Exercise):
         self.write(self.mistake("solution", "send-a-snapshot-only-once")[1])
         report = self.lab(1, "grade", ".", *RUN, "--stage", "snapshots").stdout
         self.assertIn("Preparing the report", report)
-        stuck = re.search(r"but (n\d) does not apply all requests", report)[1]
-        self.assertRegex(report, rf"InstallSnapshot from n\d to {stuck}, sent in step \d+")
+        leader, stuck = re.search(r"without faults among (n\d), (n\d), but", report).groups()
+        self.assertRegex(report, rf"InstallSnapshot from {leader} to {stuck}, sent in step \d+")
+        # The scenario itself loses that snapshot.
+        self.assertNotIn("The deviation", report)
         self.assertNotIn("crashes", str(self.recording(report)["faults"]))
+
+    def test_the_report_and_its_replay_name_the_deviation(self):
+        self.write(self.mistake("solution", "install-an-old-snapshot")[1])
+        options = ["grade", ".", *RUN, "--stage", "snapshots"]
+        report = self.lab(1, *options).stdout
+        deviation = r"The deviation: one InstallSnapshot from n1 to n3 arrives much later\."
+        self.assertRegex(report, deviation)
+        self.assertRegex(self.recording(report)["violation"]["detail"], deviation)
+        again = self.lab(1, *options, "--seed", re.search(r"--seed (\d+)", report)[1])
+        self.assertEqual(again.stdout, report)
 
     def test_retries_and_snapshots_catch_a_second_execution(self):
         self.check_mistake("solution", "detect-retries-on-arrival")
@@ -218,12 +255,13 @@ class Soak(Exercise):
     def test_every_style_passes(self):
         for style, edits in STYLES.items():
             with self.subTest(style=style):
-                self.assertEqual(self.scores(0, edits, "--all")["score"], 6)
+                self.assertEqual(self.scores(0, edits, "--all", "--thorough")["score"], 6)
 
     def test_a_solution_that_was_written_from_the_handout_alone_passes(self):
         solution = Path(__file__).with_name("independent.py")
         (self.directory / "server.py").write_text(solution.read_text())
-        self.assertEqual(json.loads(self.lab(0, "grade", ".", *RUN, "--json").stdout)["score"], 4)
+        scores = self.lab(0, "grade", ".", *RUN, "--json", "--thorough").stdout
+        self.assertEqual(json.loads(scores)["score"], 4)
 
     def test_a_jvm_starts_on_a_host_with_much_memory(self):
         self.write([])

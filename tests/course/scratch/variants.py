@@ -92,6 +92,30 @@ PIPELINE = [
     ("= self.match_index[sender] + 1", "= max(old_next, self.match_index[sender] + 1)"),
 ]
 
+
+def install_after_a_write(when):
+    """Stores a snapshot first, and loads it when that write is durable."""
+    new = f"""\
+        if not self.has(term, index):
+            self.persist()
+            return self.post(self.me, "Stored", sender=sender, message=message)
+        self.on_stored(sender, message, False)
+
+    def on_stored(self, sender, message, is_stored):
+        term, index = message["snapshot"]["last"]
+        if is_stored and {when}:
+            self.restore(message["snapshot"])
+"""
+    reply = 'self.post(sender, "AppendEntriesReply", success=True, index=index, round=message['
+    case = '            case "RequestVote":'
+    stored = 'self.on_stored(message["sender"], message["message"], True)'
+    return [
+        (INSTALL, new),
+        (reply, f'message["term"] == self.term and {reply}'),
+        (case, f'            case "Stored":\n                {stored}\n{case}'),
+    ]
+
+
 STYLES = {
     "solution": [],
     "figure-2": [
@@ -116,6 +140,7 @@ STYLES = {
         ),
     ],
     "pipelined": PIPELINE,
+    "slow-install": install_after_a_write(f"not {MATCHES}"),
     # As slow as the specification allows: one entry, or one step back, per heartbeat.
     "slow": [
         ("ELECTION_TICKS = 10", "ELECTION_TICKS = 25"),
@@ -284,6 +309,14 @@ SNAPSHOT_MISTAKES = {
         ('[sender], message["index"])', '[sender], min(message["index"], len(self.log) - 1))'),
         ('True, index=index, round=message["', 'True, index=self.last()[1], round=message["'),
     ],
+    "slow-install-drops-later-entries": install_after_a_write(IS_NEW),
+    "append-the-first-entries-after-a-snapshot": [
+        (
+            "if success:",
+            'self.log.entries += message["entries"] * (index == 0 < self.log.start)\n'
+            "        if success:",
+        ),
+    ],
     "install-only-in-memory": [('"])\n            self.persist_snapshot()', '"])')],
     "install-acked-before-fsync": [
         TRUST_ACKS,
@@ -311,6 +344,30 @@ SOLUTION_MISTAKES["send-a-snapshot-only-once"] = (
         'match message["type"]:',
         'match message["type"]:\n            case "Idle": self.reset_timer()',
     ),
+)
+
+SOLUTION_MISTAKES["repeated-snapshot-acked-before-fsync"] = (
+    "snapshots",
+    TRUST_ACKS,
+    (
+        INSTALL,
+        """\
+        if self.has(term, index):
+            reply = {"type": "AppendEntriesReply", "term": self.term, "success": True}
+            return self.send(sender, {**reply, "index": index, "round": 0})
+"""
+        + INSTALL,
+    ),
+)
+
+SOLUTION_MISTAKES["append-the-last-entry-of-the-snapshot"] = (
+    "snapshots",
+    # The first edit is harmless on its own.
+    (
+        "self.log.since(index))",
+        '[{**self.log[index], "request": None}, *self.log.since(index + 1)])',
+    ),
+    ("if index <= self.log.start:", "if index < self.log.start:"),
 )
 
 STYLE_MISTAKES = {"solution": SOLUTION_MISTAKES, "figure-2": {}, "pre-vote": {}}

@@ -13,6 +13,7 @@ use super::protocol::{Answer, Event, Input, Outgoing, RANDOM_BOUND, Request, Rol
 use super::recovery::Recovery;
 use super::replay;
 use super::rules::Rules;
+use super::scenarios::Deviation;
 use super::schedule::Stage;
 use super::state::State;
 use crate::config::limits::{
@@ -94,6 +95,11 @@ pub struct Trace {
     answer_bytes: usize,
     /// What the current step has done, in words.
     effects: Vec<String>,
+    /// The numbers of the steps that have begun a write, and whether it replaces the disk.
+    pub writes: BTreeMap<u32, bool>,
+    /// How many steps and packets there were at each mark of a scenario.
+    pub marks: Vec<(usize, usize)>,
+    pub deviations: Vec<Deviation>,
     pub recovery: Recovery,
     pub cost: Cost,
     rules: Rules,
@@ -245,8 +251,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
             }
             Action::Propose => {
                 server.proposals += 1;
-                let rng = Rng(!self.seed.rotate_left(32) ^ id);
-                let request = next_write(&mut self.history, self.stage, id, rng);
+                let request = next_write(&mut self.history, self.stage, self.seed, id);
                 self.history.send(request)
             }
             Action::Read(_) => self.history.send(Request::Get { id, key: key(id) }),
@@ -284,6 +289,7 @@ impl<'a, 'b> Cluster<'a, 'b> {
         (server.role, server.term) = (answer.role, answer.term);
         if let Some(records) = answer.write.take().filter(|it| !it.is_empty()) {
             let replaces = answer.replace == Some(true);
+            self.trace.writes.insert(self.now, replaces);
             server.writes.push_back(Write { records, replaces, state: server.state.clone() });
         }
         // A program may delay a write until it next sends. Without crashes, it needs no disk.

@@ -12,8 +12,8 @@ use super::properties::Violation;
 use super::recovery::Recovery;
 use super::replay;
 use super::schedule::Stage;
-use super::search::{Outcome, run_seed};
-use crate::config::limits::{GRADER_STEPS_SHOWN_MAX, SCRATCH_SEEDS};
+use super::search::{Outcome, run_deviation, run_seed};
+use crate::config::limits::GRADER_STEPS_SHOWN_MAX;
 use crate::lab::course::engine::Packet;
 use crate::lab::course::engine::recording::{Recording, Scene};
 use crate::lab::course::grader::RECORDING_ELEMENT;
@@ -22,6 +22,8 @@ use crate::raft::types::ServerId;
 
 /// The steps that a report shows after a recovery has stopped making progress.
 const RECOVERY_STEPS_SHOWN: usize = 30;
+/// With `--thorough`, a line reports the progress after this many deviations.
+const PROGRESS_INTERVAL: usize = 50;
 
 pub struct Grading<'a> {
     pub program: &'a Program,
@@ -29,9 +31,46 @@ pub struct Grading<'a> {
     /// Run only this seed, and show its lines.
     pub seed: Option<u64>,
     pub seed_count: Option<u64>,
+    /// Run all deviations, and not only a part.
+    pub is_thorough: bool,
     pub is_json: bool,
     /// The command line that the report names for replays.
     pub command: &'a str,
+}
+
+/// What a stage has run so far.
+#[derive(Default)]
+struct Runs {
+    costs: Vec<Cost>,
+    deviations: usize,
+    possible_deviations: usize,
+}
+
+impl Runs {
+    /// Returns the first deviation that fails, or else the seed's own run.
+    fn add_seed(&mut self, grading: &Grading, pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
+        let base = run_seed(pool, stage, seed);
+        let possible = &base.trace.deviations;
+        self.costs.push(base.trace.cost);
+        self.possible_deviations += possible.len();
+        for (number, deviation) in (1usize..).zip(possible).filter(|_| base.result.is_ok()) {
+            if grading.is_thorough && number.is_multiple_of(PROGRESS_INTERVAL) {
+                let (name, count) = (stage.name(), possible.len());
+                let _ = writeln!(
+                    io::stderr(),
+                    "{name:<12} seed {seed}: {number} of {count} deviations"
+                );
+            }
+            if grading.is_thorough || deviation.is_default {
+                self.deviations += 1;
+                let outcome = run_deviation(pool, &base, deviation);
+                if outcome.result.is_err() {
+                    return outcome;
+                }
+            }
+        }
+        base
+    }
 }
 
 /// Prints the report, and returns whether all chosen stages have passed.
@@ -40,20 +79,25 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
     let (mut verdicts, mut score, mut quiet) = (Vec::new(), 0, pool(Echo::Nothing));
     for &stage in &grading.stages {
         let name = stage.name();
-        let mut outcome = run_seed(&mut quiet, stage, grading.seed.unwrap_or(1));
-        let seed_count = grading.seed_count.unwrap_or(SCRATCH_SEEDS);
-        let mut costs = vec![outcome.trace.cost];
+        let mut runs = Runs::default();
+        let mut outcome = runs.add_seed(grading, &mut quiet, stage, grading.seed.unwrap_or(1));
+        let seed_count = grading.seed_count.unwrap_or(stage.seed_count());
         while grading.seed.is_none() && outcome.result.is_ok() && outcome.seed < seed_count {
-            outcome = run_seed(&mut quiet, stage, outcome.seed + 1);
-            costs.push(outcome.trace.cost);
+            outcome = runs.add_seed(grading, &mut quiet, stage, outcome.seed + 1);
         }
+        let Runs { costs, deviations, possible_deviations } = runs;
         let (seed, has_passed) = (outcome.seed, outcome.result.is_ok());
         // Later stages mostly fail for the same reason as the first.
         let is_first_failure = !has_passed && score == verdicts.len();
         let violation = outcome.result.as_ref().err();
-        let failure = violation
-            .map(|it| json!({ "seed": seed, "property": it.property, "detail": it.detail }));
+        let failure = violation.map(|it| {
+            let mut failure = json!({ "seed": seed, "property": it.property, "detail": it.detail });
+            outcome.origin.iter().for_each(|(name, text)| failure[name] = json!(text));
+            failure
+        });
         let mut verdict = json!({ "name": name, "passed": has_passed, "failure": failure });
+        verdict["deviations"] = json!({ "run": deviations, "possible": possible_deviations });
+        let varied = format!("{deviations} of {possible_deviations} deviations");
         let mut cost = String::new();
         if let Some((messages, bytes)) = cost_per_write(&costs).filter(|_| has_passed) {
             verdict["per_write"] = json!({ "messages": messages, "bytes": bytes });
@@ -65,7 +109,7 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
             _ if grading.is_json => continue,
             Some(property) => writeln!(output, "{name:<12} FAILED  seed {seed}: {property}")?,
             None if grading.seed.is_some() => writeln!(output, "{name:<12} passed  seed {seed}")?,
-            None => writeln!(output, "{name:<12} passed  {seed_count} seeds{cost}")?,
+            None => writeln!(output, "{name:<12} passed  {seed_count} seeds, {varied}{cost}")?,
         }
         output.flush()?;
         if is_first_failure && outcome.is_repeatable() {
@@ -116,6 +160,9 @@ fn explain(grading: &Grading, mut outcome: Outcome, output: &mut dyn Write) -> i
         detail += &stuck_server.map(|it| lost_messages(scenes, stuck_at, it)).unwrap_or_default();
         scenes.truncate(guilty.max(stuck_at + RECOVERY_STEPS_SHOWN));
     }
+    for (name, text) in &outcome.origin {
+        detail += &format!("\nThe {name}: {text}.");
+    }
     writeln!(output, "\n  {}\n", detail.replace('\n', "\n  "))?;
     let (seed, size, scenes) = (outcome.seed, outcome.size, &outcome.trace.scenes);
     let (stage, mistake) = (outcome.stage.name(), outcome.trace.mistake.as_ref());
@@ -136,7 +183,8 @@ fn explain(grading: &Grading, mut outcome: Outcome, output: &mut dyn Write) -> i
             Err(error) => writeln!(output, "\n  cannot write the page {page:?}: {error}")?,
         }
     }
-    writeln!(output, "  replay  {} --stage {stage} --seed {seed}\n", grading.command)
+    let thorough = if grading.is_thorough { " --thorough" } else { "" };
+    writeln!(output, "  replay  {} --stage {stage} --seed {seed}{thorough}\n", grading.command)
 }
 
 /// The last lost message of each type that the first `count` steps have sent to or from a server.

@@ -11,7 +11,7 @@
 //! | `cluster.rs` | simulated servers, disks and the network |
 //! | `clients.rs` | the requests, and their retries |
 //! | `schedule.rs` | which steps are likely |
-//! | `scenarios/` | faults in an order that chance would seldom find |
+//! | `scenarios/` | faults in an order that chance would seldom find, and deviations from it |
 //! | `recovery.rs` | the periods without faults; Liveness |
 //! | `properties.rs` | the safety properties that can be seen from outside |
 //! | `state.rs`, `rules.rs` | the state that a program reports, and its first mistake |

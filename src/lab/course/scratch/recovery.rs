@@ -21,7 +21,7 @@ const WRITES_TO_FILL_A_DISK: usize = 18;
 /// The latest recovery of a run, and how much of the `Trace` precedes it.
 #[derive(Clone, Copy, Default)]
 pub struct Recovery {
-    pub is_last: bool,
+    pub plan: Plan,
     pub steps: usize,
     pub condensed: usize,
     pub scenes: usize,
@@ -31,46 +31,51 @@ pub struct Recovery {
     pub stuck_server: Option<ServerId>,
 }
 
-/// How the faults of a seed end.
-struct Plan {
-    has_crashes: bool,
+/// Which servers must make progress.
+#[derive(Clone, Copy, Default)]
+pub struct Plan {
     /// At first, only a majority can reach each other.
     is_partitioned: bool,
+    /// That majority includes the server that knows the most.
     keeps_leader: bool,
+    /// Then all servers can reach each other.
+    is_reunited: bool,
+    /// One write suffices in every stage.
+    is_brief: bool,
+}
+
+impl Plan {
+    pub fn only_a_majority(keeps_leader: bool) -> Plan {
+        Plan { is_partitioned: true, keeps_leader, is_reunited: false, is_brief: true }
+    }
 }
 
 impl Cluster<'_, '_> {
     /// Ends the faults, sometimes with a crash of all servers, and checks Liveness. The crashes
-    /// are not part of the recovery, so shrinking removes those that play no part.
+    /// are not part of the recovery, so shrinking removes those that play no part. A minority may
+    /// stay behind until the last recovery.
     pub fn recover(&mut self, is_last: bool) -> Check {
-        if self.plan(is_last).has_crashes {
+        let mut rng = Rng(if is_last { !self.seed } else { self.seed });
+        if self.stage >= Stage::Persistence && rng.percent(40) {
             self.at_each(&self.ids(), Action::Restart)?;
         }
-        self.check_liveness(is_last)
+        let is_partitioned = self.seed > 3 && rng.percent(40);
+        let is_reunited = is_last || !is_partitioned;
+        self.check_liveness(Plan { is_partitioned, is_reunited, ..Plan::default() })
     }
 
-    fn plan(&self, is_last: bool) -> Plan {
-        let mut rng = Rng(if is_last { !self.seed } else { self.seed });
-        // A new leader would repair a follower that has lost a snapshot after acknowledging it.
-        let keeps_leader = self.stage == Stage::Snapshots && self.seed % 12 == 9;
-        let has_crashes = self.stage >= Stage::Persistence && !keeps_leader && rng.percent(40);
-        let is_partitioned = keeps_leader || self.seed > 3 && rng.percent(40);
-        Plan { has_crashes, is_partitioned, keeps_leader }
-    }
-
-    /// A minority may stay behind until the last recovery.
-    pub fn check_liveness(&mut self, is_last: bool) -> Check {
+    pub fn check_liveness(&mut self, plan: Plan) -> Check {
         let (steps, condensed) = (self.trace.steps.len(), self.trace.condensed.len());
         let scenes = self.trace.scenes.len();
-        self.trace.recovery = Recovery { is_last, steps, condensed, scenes, ..Recovery::default() };
-        let (mut ids, Plan { is_partitioned, keeps_leader, .. }) = (self.ids(), self.plan(is_last));
-        if is_partitioned {
+        self.trace.recovery = Recovery { plan, steps, condensed, scenes, ..Recovery::default() };
+        if plan.is_partitioned {
+            let mut ids = self.ids();
             // The majority that knows the least must still have everything that was applied.
             ids.sort_by_key(|id| (self.servers[id].applied, self.servers[id].role == Role::Leader));
-            ids.rotate_right(usize::from(keeps_leader));
+            ids.rotate_right(usize::from(plan.keeps_leader));
             self.check_progress(&ids[..ids.len() / 2 + 1])?;
         }
-        if is_last || !is_partitioned { self.check_progress(&self.ids()) } else { Ok(()) }
+        if plan.is_reunited { self.check_progress(&self.ids()) } else { Ok(()) }
     }
 
     fn check_progress(&mut self, ids: &[ServerId]) -> Check {
@@ -121,6 +126,7 @@ impl Cluster<'_, '_> {
         let writes = match self.stage {
             Stage::Election => 0,
             Stage::Replication | Stage::Persistence | Stage::Reads => 1,
+            _ if self.trace.recovery.plan.is_brief => 1,
             Stage::Snapshots if ids.len() < self.servers.len() => WRITES_TO_FILL_A_DISK,
             Stage::Retries | Stage::Snapshots => 3,
         };

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::cluster::{Cluster, Server};
 use super::properties::{Check, Violation};
 use super::protocol::Role;
+use crate::config::limits::{SCRATCH_SEEDS, SCRATCH_SNAPSHOT_SEEDS};
 use crate::lab::course::engine::scheduler::{Rng, Scheduler, Simulated};
 use crate::lab::course::engine::{Action, Packet, Step};
 use crate::raft::types::ServerId;
@@ -26,6 +27,11 @@ pub enum Stage {
 impl Stage {
     pub(super) fn name(self) -> String {
         format!("{self:?}").to_lowercase()
+    }
+
+    /// Most of the time of `snapshots` goes to its deviations.
+    pub(super) fn seed_count(self) -> u64 {
+        if self == Stage::Snapshots { SCRATCH_SNAPSHOT_SEEDS } else { SCRATCH_SEEDS }
     }
 
     pub(super) fn scheduler(self, seed: u64) -> Scheduler {

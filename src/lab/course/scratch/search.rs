@@ -3,7 +3,8 @@
 use super::cluster::{Cluster, Mode, Pool, Trace};
 use super::properties::{Check, DETERMINISM, LIVENESS, NO_HANG, Violation};
 use super::protocol::Answer;
-use super::scenarios;
+use super::recovery::Plan;
+use super::scenarios::{self, Deviation};
 use super::schedule::Stage;
 use crate::lab::course::engine::{Step, shrink};
 
@@ -16,19 +17,41 @@ pub struct Outcome {
     pub size: u32,
     pub trace: Trace,
     pub result: Check,
+    /// The scenario and the deviation that have led to this run, in words.
+    pub origin: Vec<(&'static str, String)>,
 }
 
 pub fn run_seed(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
+    run_repeatably(pool, seed % REPEAT_INTERVAL == 15, |pool| simulate(pool, stage, seed))
+}
+
+pub fn run_deviation(pool: &mut Pool, base: &Outcome, deviation: &Deviation) -> Outcome {
+    let (steps, origin) = (&base.trace.steps, base.origin.clone());
+    let branch = |pool: &mut Pool, schedule: &dyn Fn(&mut Cluster) -> Check| {
+        run(Cluster::new(pool, Mode::Quiet, base.stage, base.seed, base.size), schedule)
+    };
+    let outcome =
+        run_repeatably(pool, false, |pool| branch(pool, &|it| it.deviate(steps, deviation)));
+    if outcome.result.is_err() && outcome.is_repeatable() {
+        // If the run fails without the deviation too, the report must not blame it.
+        let without = branch(pool, &|it| it.omit(steps, deviation, outcome.trace.recovery.plan));
+        if without.property() == outcome.property() {
+            return Outcome { origin, ..without };
+        }
+    }
+    Outcome { origin: [origin, vec![("deviation", deviation.sentence())]].concat(), ..outcome }
+}
+
+fn run_repeatably(pool: &mut Pool, is_due: bool, run: impl Fn(&mut Pool) -> Outcome) -> Outcome {
     let is_fresh = pool.processes.is_empty();
-    let mut outcome = simulate(pool, stage, seed);
+    let mut outcome = run(pool);
     // Used processes reveal state that survives a start, and new ones what differs by process.
     if is_fresh && outcome.is_repeatable() {
-        outcome.result = check_same(&outcome, &simulate(pool, stage, seed));
+        outcome.result = check_same(&outcome, &run(pool));
     }
-    let is_due = is_fresh || outcome.result.is_err() || seed % REPEAT_INTERVAL == 5;
-    if is_due && outcome.is_repeatable() {
+    if (is_due || is_fresh || outcome.result.is_err()) && outcome.is_repeatable() {
         pool.processes.clear();
-        outcome.result = check_same(&outcome, &simulate(pool, stage, seed));
+        outcome.result = check_same(&outcome, &run(pool));
     }
     outcome
 }
@@ -36,6 +59,14 @@ pub fn run_seed(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
 /// Faults and recovery alternate. A program may refuse all requests during faults, but the writes
 /// that it must serve in the first recovery are then exposed to more faults.
 fn simulate(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
+    if let Some((description, script)) = scenarios::choose_varied(stage, seed) {
+        let outcome = run(Cluster::new(pool, Mode::Quiet, stage, seed, 3), |cluster| {
+            script(cluster)?;
+            cluster.trace.deviations = cluster.deviations();
+            cluster.check_liveness(Plan::only_a_majority(false))
+        });
+        return Outcome { origin: vec![("scenario", description.into())], ..outcome };
+    }
     let (mut scheduler, scenario) = (stage.scheduler(seed), scenarios::choose(stage, seed));
     scheduler.size = scenario.map_or(scheduler.size, |(size, _)| size);
     let steps = stage.faulty_steps(seed, scheduler.size);
@@ -60,7 +91,7 @@ fn simulate(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
 fn run(mut cluster: Cluster, schedule: impl FnOnce(&mut Cluster) -> Check) -> Outcome {
     let result = cluster.start().and_then(|()| schedule(&mut cluster));
     let Cluster { stage, seed, servers, trace, .. } = cluster;
-    Outcome { stage, seed, size: servers.len() as u32, trace, result }
+    Outcome { stage, seed, size: servers.len() as u32, trace, result, origin: Vec::new() }
 }
 
 /// The result of two runs of one seed.
@@ -98,11 +129,11 @@ impl Outcome {
     }
 
     fn vary(&self, pool: &mut Pool, mode: Mode, size: u32, steps: &[Step]) -> Outcome {
-        run(Cluster::new(pool, mode, self.stage, self.seed, size), |cluster| {
+        let outcome = run(Cluster::new(pool, mode, self.stage, self.seed, size), |cluster| {
             steps.iter().try_for_each(|&step| cluster.execute(step))?;
-            let is_last = self.trace.recovery.is_last;
-            if self.is_stuck() { cluster.check_liveness(is_last) } else { Ok(()) }
-        })
+            if self.is_stuck() { cluster.check_liveness(self.trace.recovery.plan) } else { Ok(()) }
+        });
+        Outcome { origin: self.origin.clone(), ..outcome }
     }
 
     /// The same run with its scenes.

@@ -5,9 +5,12 @@
 //!
 //! In each group of servers, the first is the candidate or the leader.
 
+mod deviations;
 mod snapshots;
 mod steps;
+mod varied;
 
+pub use self::deviations::Deviation;
 use super::cluster::Cluster;
 use super::properties::Check;
 use super::protocol::Role;
@@ -17,26 +20,32 @@ use crate::raft::types::ServerId;
 
 const ALL: [ServerId; 5] = [ServerId(1), ServerId(2), ServerId(3), ServerId(4), ServerId(5)];
 
-type Scenario = fn(&mut Cluster) -> Check;
+/// The seeds before it have no faults.
+const FIRST_VARIED_SEED: u64 = 4;
+
+type Script = fn(&mut Cluster) -> Check;
+
+/// The scenario of this seed, with its description, if it is one that is repeated with deviations.
+pub fn choose_varied(stage: Stage, seed: u64) -> Option<(&'static str, Script)> {
+    let position = usize::try_from(seed.checked_sub(FIRST_VARIED_SEED)?).ok()?;
+    let &(first_stage, description, script) = varied::VARIED.get(position)?;
+    (stage >= first_stage).then_some((description, script))
+}
 
 /// The size of the cluster, and its scenario.
-pub fn choose(stage: Stage, seed: u64) -> Option<(u32, Scenario)> {
+pub fn choose(stage: Stage, seed: u64) -> Option<(u32, Script)> {
     Some(match (stage, seed % 12) {
         (Stage::Election | Stage::Replication | Stage::Persistence, 6) => (5, contested_election),
         (Stage::Replication | Stage::Persistence, 8) => (5, reelection),
         (Stage::Replication, 10) => (5, figure_8),
         (Stage::Persistence, 0) if seed.is_multiple_of(24) => (5, stalled_candidate),
         (Stage::Persistence, 10) | (Stage::Snapshots, 6) => (5, deposed_leader),
-        (Stage::Snapshots, 3) if seed % 24 == 15 => (3, snapshots::vote_fills_the_disk),
-        (Stage::Snapshots, 3) if seed > 3 => (5, snapshots::conflict_after_the_snapshot),
+        (Stage::Snapshots, 3) if seed > 3 => (3, snapshots::vote_fills_the_disk),
         (Stage::Snapshots, 4) => (3, snapshots::restored_leader),
         (Stage::Snapshots, 5) => (5, snapshots::snapshot_between_votes),
-        (Stage::Snapshots, 7) => (3, snapshots::snapshot_of_a_prefix),
+        (Stage::Snapshots, 7) => (5, snapshots::conflict_after_the_snapshot),
         (Stage::Snapshots, 8) => (5, snapshots::on_compacted_logs),
-        (Stage::Snapshots, 9) => (3, snapshots::conflicting_log),
         (Stage::Snapshots, 10) => (3, snapshots::late_snapshots),
-        (Stage::Snapshots, 11) if seed % 24 == 11 => (3, snapshots::snapshot_of_an_old_leader),
-        (Stage::Snapshots, 11) => (3, snapshots::snapshot_of_a_candidate),
         _ => return None,
     })
 }

@@ -7,11 +7,10 @@ use crate::lab::course::engine::{Action, Packet};
 use crate::lab::course::scratch::clients::{is_large, key};
 use crate::lab::course::scratch::cluster::Cluster;
 use crate::lab::course::scratch::properties::{Check, padding};
-use crate::lab::course::scratch::protocol::Role;
 use crate::raft::types::ServerId;
 
 /// This many large values exceed the size at which the handout suggests a snapshot.
-const FULL_LOG: usize = 6;
+pub const FULL_LOG: usize = 6;
 /// Enough small writes, four at a time, to fill any disk.
 const BATCHES_MAX: usize = 24;
 const LATE_ROUNDS: usize = 10;
@@ -57,7 +56,7 @@ pub fn snapshot_between_votes(cluster: &mut Cluster) -> Check {
         cluster.compact(&[c, a, b], true)?;
     } else {
         // They take their own snapshots while they catch up.
-        cluster.write(&[c, a, b, d, e], cluster.variant(8) / 2, true)?;
+        cluster.write(&[c, a, b, d, e], cluster.variant(4), true)?;
         cluster.write(&[c, a, b], 3, true)?;
     }
     cluster.replicate(&[c, a, b], 0)?;
@@ -76,15 +75,17 @@ pub fn snapshot_between_votes(cluster: &mut Cluster) -> Check {
 }
 
 /// `c` votes for `a` in term after term, until a vote makes it take a snapshot. It crashes, and `b`
-/// asks for its vote in the same term.
+/// asks for its vote in the same term. Then `c`, which lacks a committed entry, campaigns.
 pub fn vote_fills_the_disk(cluster: &mut Cluster) -> Check {
     let [a, b, c, ..] = ALL;
     cluster.elect(&[a, b, c])?;
-    let nearly_full = NEARLY_FULL_BYTES[cluster.variant(8) / 2];
+    let nearly_full = NEARLY_FULL_BYTES[cluster.variant(4)];
     for _ in 0..2 * FULL_LOG {
         let Some(free) = nearly_full.checked_sub(cluster.servers[&c].disk_bytes()) else { break };
         cluster.write(&[a, b, c], 1, free > padding().len())?;
     }
+    cluster.set(a)?;
+    cluster.time_out(&[a, b])?;
     // A leader does not campaign.
     cluster.next((a, Action::Restart))?;
     let snapshots = cluster.servers[&c].snapshots;
@@ -98,7 +99,9 @@ pub fn vote_fills_the_disk(cluster: &mut Cluster) -> Check {
         if cluster.servers[&c].snapshots > snapshots {
             cluster.next((c, Action::Restart))?;
             cluster.pass(b, &[c], start..cluster.network.len())?;
-            return cluster.pass(c, &[a, b], start..cluster.network.len());
+            cluster.pass(c, &[a, b], start..cluster.network.len())?;
+            cluster.elect(&[c, b])?;
+            return cluster.replicate(&[c, b], 1);
         }
     }
     Ok(())
@@ -124,28 +127,6 @@ pub fn conflict_after_the_snapshot(cluster: &mut Cluster) -> Check {
     cluster.time_out_until(&[b, a], |it| it.applied > applied)?;
     cluster.elect(&[a, d, e])?;
     cluster.replicate(&[a, d, e], 1)
-}
-
-/// The acknowledgements of `c` are late, so it is sent a snapshot of a prefix of its log. They then
-/// commit the rest of that log, which `c` must keep (rule 6).
-pub fn snapshot_of_a_prefix(cluster: &mut Cluster) -> Check {
-    let [a, b, c, ..] = ALL;
-    cluster.elect(&[a, b, c])?;
-    cluster.replicate(&[a, b, c], 1)?;
-    let prefix = [1, FULL_LOG, 2 * FULL_LOG][cluster.variant(3)];
-    let late = delay_replies(cluster, [prefix, FULL_LOG, 0], 100)?;
-    // The messages after the snapshot would bring the entries again.
-    let snapshots = cluster.servers[&c].snapshots;
-    for at in late {
-        if cluster.network[at].to == c && cluster.servers[&c].snapshots == snapshots {
-            cluster.pass(a, &[c], at..at + 1)?;
-        }
-    }
-    if cluster.variant(2) == 0 {
-        cluster.next((c, Action::Restart))?;
-    }
-    cluster.elect(&[b, c])?;
-    cluster.replicate(&[b, c], 1)
 }
 
 /// Whatever `a` sends while it waits for `c` arrives only after `c` has applied later entries.
@@ -199,60 +180,6 @@ fn delay_replies(
     Ok(late)
 }
 
-/// The old leader `a` has a log that conflicts with the snapshot (rule 7). It crashes before the
-/// snapshot is durable (rule 5), or gets it again after it has helped to commit a later entry.
-pub fn conflicting_log(cluster: &mut Cluster) -> Check {
-    let [a, b, c, ..] = ALL;
-    cluster.elect(&[a, b, c])?;
-    cluster.write(&[a], if cluster.variant(4) < 2 { 3 * FULL_LOG } else { 1 }, false)?;
-    cluster.elect(&[b, c, a])?;
-    cluster.deliver(&[a], |_| false)?;
-    if cluster.servers[&a].role == Role::Leader {
-        cluster.time_out(&[a, c])?;
-    }
-    cluster.compact(&[b, c], true)?;
-    // A later snapshot would repair `a`, so this one should cover all that is committed.
-    cluster.write(&[b], FULL_LOG * cluster.variant(2), true)?;
-    let start = cluster.network.len();
-    cluster.send_until_snapshot(b, a)?;
-    let snapshot = start..cluster.network.len();
-    if cluster.variant(3) == 0 {
-        cluster.with_stalled_disk(a, |it| it.replicate(&[b, a], 1))?;
-        return cluster.next((a, Action::Restart));
-    }
-    let applied = cluster.history.applied.len();
-    cluster.write(&[b], 2, false)?;
-    cluster.time_out_until(&[b, a], |it| it.applied > applied)?;
-    cluster.next((a, Action::Restart))?;
-    if cluster.variant(3) == 1 {
-        cluster.pass(b, &[a], snapshot)?;
-    }
-    cluster.elect(&[c, a])?;
-    cluster.replicate(&[c, a], 1)
-}
-
-/// `a` has been deposed, and still sends its snapshot to `c` (rule 1).
-pub fn snapshot_of_an_old_leader(cluster: &mut Cluster) -> Check {
-    let [a, b, c, ..] = ALL;
-    cluster.elect(&[a, b, c])?;
-    cluster.compact(&[a, b], true)?;
-    cluster.elect(&[b, c])?;
-    cluster.write(&[b, c], 2, false)?;
-    cluster.write(&[a, c], FULL_LOG, false)
-}
-
-/// `c` lacks a committed entry, and its campaigns fill its disk. Its snapshot must not make its log
-/// look newer.
-pub fn snapshot_of_a_candidate(cluster: &mut Cluster) -> Check {
-    let [a, b, c, ..] = ALL;
-    cluster.elect(&[a, b, c])?;
-    cluster.write(&[a, b, c], 1 + cluster.variant(8) / 2, true)?;
-    cluster.write(&[a, b], 1, true)?;
-    (0..2 * FULL_LOG).try_for_each(|_| cluster.time_out(&[c]))?;
-    cluster.elect(&[c, b])?;
-    cluster.replicate(&[c, b], 1)
-}
-
 /// The scenarios of the earlier stages, in which an index is now no position in the log.
 pub fn on_compacted_logs(cluster: &mut Cluster) -> Check {
     let [a, b, c, d, e] = ALL;
@@ -264,7 +191,7 @@ pub fn on_compacted_logs(cluster: &mut Cluster) -> Check {
 
 impl Cluster<'_, '_> {
     /// Large writes set `y`, and the others change `x`. A heartbeat follows them.
-    fn write(&mut self, group: &[ServerId], count: usize, are_large: bool) -> Check {
+    pub(super) fn write(&mut self, group: &[ServerId], count: usize, are_large: bool) -> Check {
         for _ in 0..count {
             self.request(group[0], Action::Propose, |id| is_large(id) == are_large)?;
         }
@@ -303,7 +230,7 @@ impl Cluster<'_, '_> {
     }
 
     /// Ends as soon as the follower has a new snapshot.
-    fn send_until_snapshot(&mut self, leader: ServerId, follower: ServerId) -> Check {
+    pub(super) fn send_until_snapshot(&mut self, leader: ServerId, follower: ServerId) -> Check {
         let snapshots = self.servers[&follower].snapshots;
         for _ in 0..FULL_LOG {
             if self.servers[&follower].snapshots == snapshots {

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use serde_json::Value;
+
 use crate::lab::course::engine::{Action, Packet};
+use crate::lab::course::scratch::clients::is_small_set;
 use crate::lab::course::scratch::cluster::{Cluster, Server};
 use crate::lab::course::scratch::properties::Check;
 use crate::lab::course::scratch::protocol::Role;
@@ -14,6 +17,13 @@ use crate::raft::types::ServerId;
 const TIMEOUTS_MAX: u32 = 6;
 /// Servers may exchange messages for as long as a write is pending.
 const DELIVERIES_MAX: u32 = 200;
+
+/// Messages need not name their type, so their number of fields tells them apart too.
+pub type Shape = (&'static str, Option<usize>);
+
+pub fn shape(packet: &Packet<Value>) -> Shape {
+    (packet.kind, packet.message.as_object().map(|fields| fields.len()))
+}
 
 impl Cluster<'_, '_> {
     /// Ends as soon as the candidate has won, before its first entries arrive anywhere.
@@ -95,16 +105,44 @@ impl Cluster<'_, '_> {
         to.iter().try_for_each(|&id| self.deliver(&[id], |_| false))
     }
 
-    /// Delivers an old message of each type on each link again. Messages need not name their type,
-    /// so their number of fields tells them apart too.
+    /// Delivers an old message of each type on each link again.
     pub fn repeat_every_type(&mut self) -> Check {
         let mut types = BTreeMap::<_, Vec<_>>::new();
         for it in &self.network {
-            let fields = it.message.as_object().map(|fields| fields.len());
-            types.entry((it.to, it.from, it.kind, fields)).or_default().push(it.receive());
+            types.entry((it.to, it.from, shape(it))).or_default().push(it.receive());
         }
         types.into_iter().try_for_each(|((to, ..), old)| self.next(self.rng(to).pick(&old)))?;
         self.deliver(&self.ids(), |_| false)
+    }
+
+    pub(super) fn set(&mut self, leader: ServerId) -> Check {
+        let seed = self.seed;
+        self.request(leader, Action::Propose, |id| is_small_set(seed, id))
+    }
+
+    /// Sends as many of the two as the stage has.
+    pub(super) fn set_and_get(&mut self, leader: ServerId) -> Check {
+        if self.stage >= Stage::Replication {
+            self.set(leader)?;
+        }
+        if self.stage >= Stage::Reads { self.next((leader, Action::Read(leader))) } else { Ok(()) }
+    }
+
+    /// The follower gets a heartbeat, and the packets since `sent`. The leader gets its replies.
+    pub(super) fn round_trip(
+        &mut self,
+        leader: ServerId,
+        follower: ServerId,
+        sent: usize,
+    ) -> Check {
+        self.time_out(&[leader])?;
+        self.pass(leader, &[follower], sent..self.network.len())?;
+        self.pass(follower, &[leader], sent..self.network.len())
+    }
+
+    /// Only the oldest pending write becomes durable, as in every step with an odd number.
+    pub(super) fn sync_one(&mut self, id: ServerId) -> Check {
+        self.request(id, Action::Sync, |number| number % 2 == 1)
     }
 
     pub(super) fn with_stalled_disk(
