@@ -14,7 +14,7 @@ use crate::kv::glob;
 use crate::kv::read_context::QueryContext;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, KeySubset, Query};
-use crate::kv::store::{Store, scan_position};
+use crate::kv::store::{ScanKey, Store};
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V1 in Scan;
@@ -118,14 +118,14 @@ impl Store {
     }
 
     /// The keys from a cursor on. Each comes with whether it has not expired.
-    pub(super) fn keys_from(&self, cursor: u64) -> impl Iterator<Item = (Slice<'_>, bool)> {
+    pub(super) fn keys_from(&self, cursor: u64) -> impl Iterator<Item = (ScanKey<'_>, bool)> {
         self.in_scan_order(cursor).map(|(key, found)| (key, found.is_some()))
     }
 }
 
 /// One page of SCAN. It is shorter than `count` if the work budget is.
 pub(super) fn page<'a>(
-    mut candidates: impl Iterator<Item = (Slice<'a>, bool)>,
+    mut candidates: impl Iterator<Item = (ScanKey<'a>, bool)>,
     pattern: Option<&Bytes>,
     count: usize,
     context: &mut QueryContext,
@@ -167,7 +167,7 @@ enum PageCharge {
 /// that match. Keys with equal positions are never split across pages, because a cursor could not
 /// say where to continue.
 fn collect_page(
-    candidates: &mut dyn Iterator<Item = (Slice<'_>, bool)>,
+    candidates: &mut dyn Iterator<Item = (ScanKey<'_>, bool)>,
     pattern: Option<&Bytes>,
     work_max: usize,
     charge: &mut dyn FnMut(PageCharge) -> Result<(), Failure>,
@@ -175,14 +175,12 @@ fn collect_page(
     let glob = pattern.map(|pattern| glob::Pattern::new(pattern));
     let (mut work_done, mut last, mut next_cursor) = (0, None, 0);
     let mut keys = Vec::new();
-    // This hashes the whole key, which is not charged, so only the end of a page calls it.
-    let position = |key: Slice<'_>| scan_position(&key);
-    for (key, is_wanted) in candidates {
-        if work_done >= work_max && last.map(position) != Some(position(key)) {
-            next_cursor = position(key);
+    for (candidate @ ScanKey { key, .. }, is_wanted) in candidates {
+        if work_done >= work_max && last.map(ScanKey::position) != Some(candidate.position()) {
+            next_cursor = candidate.position();
             break;
         }
-        last = Some(key);
+        last = Some(candidate);
         let work = work(&key, pattern);
         charge(PageCharge::Work(work))?;
         work_done += work;
@@ -234,7 +232,7 @@ fn scan_type(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let count = arguments.count(1, "syntax error")?.min(SCAN_COUNT_MAX);
     let pattern = arguments.keyword("MATCH").then(|| arguments.word()).transpose()?;
     arguments.finish()?;
-    let listed = reader.store.in_scan_order(cursor).filter(|(key, _)| reader.may_list(key));
+    let listed = reader.store.in_scan_order(cursor).filter(|(it, _)| reader.may_list(&it.key));
     let mut candidates = listed
         .map(|(key, found)| (key, found.is_some_and(|found| is(wanted, found.value.type_name()))));
     reader.budget.charge(Step::CompileGlob, pattern.map_or(0, |it| it.len()))?;
@@ -261,7 +259,7 @@ impl Store {
     ) -> Executed {
         match (query, subset) {
             (Query::Scan { cursor, pattern, count }, Some(KeySubset { contains, .. })) => {
-                let keys = self.keys_from(*cursor).filter(|(key, _)| contains(key));
+                let keys = self.keys_from(*cursor).filter(|(it, _)| contains(&it.key));
                 page(keys, pattern.as_ref(), *count, context)
             }
             (Query::Keys { pattern }, Some(KeySubset { contains, prefixes })) => {

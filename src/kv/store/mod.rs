@@ -67,6 +67,8 @@ pub(crate) use notifications::Notifications;
 pub(crate) use patched::PatchedString;
 pub(super) use patched::{COPIED_STRING_BYTES_MAX, Edit, PAGES_DIVISOR};
 pub(super) use reserve::{Claim, Deliveries, Reserve};
+pub(super) use scan_order::ScanKey;
+#[cfg(test)]
 pub(super) use scan_order::scan_position;
 pub(crate) use scripts::ScriptTable;
 pub(super) use scripts::{ScriptStatus, StoredScript};

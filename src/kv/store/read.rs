@@ -2,7 +2,7 @@
 
 use super::key::Key;
 use super::tombstones::Tombstones;
-use super::{Found, Store, Versioned};
+use super::{Found, ScanKey, Store, Versioned};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::digest::{Digest, Kind, Sum};
 
@@ -38,8 +38,8 @@ impl Store {
     pub(in crate::kv) fn in_scan_order(
         &self,
         position: u64,
-    ) -> impl Iterator<Item = (Slice<'_>, Option<Found<'_>>)> {
-        self.table.in_scan_order(position).map(|row| self.row(row))
+    ) -> impl Iterator<Item = (ScanKey<'_>, Option<Found<'_>>)> {
+        self.table.in_scan_order(position).map(|row| (self.table.scan_key(row), self.row(row).1))
     }
 
     /// Like `in_key_order`, but starts after `rank` keys, expired keys included.

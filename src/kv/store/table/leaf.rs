@@ -13,6 +13,7 @@ use std::{array, mem};
 use super::packed::{LEAF_ROWS, Packed};
 use super::row::{Large, NewValue, PACKED_KEY_BYTES_MAX, Row, RowHeader};
 use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::store::scan_order::{ScanKey, scan_position};
 use crate::kv::store::value::StoredString::Plain;
 use crate::kv::store::value::{Found, Value, Versioned};
 
@@ -65,6 +66,12 @@ impl Leaf {
         }
         let row = self.packed(at);
         Slice::Packed(&row[1..key_end(row)])
+    }
+
+    #[inline]
+    pub(super) fn scan_key(&self, at: usize) -> ScanKey<'_> {
+        let stored = self.large(key_bit(at)).and_then(|_| self.packed(at)[1..].first_chunk());
+        ScanKey { key: self.key(at), stored_position: stored.copied().map(u64::from_le_bytes) }
     }
 
     #[inline]
@@ -122,11 +129,12 @@ impl Leaf {
 
     /// Adds row `at`, which follows the last row.
     pub(super) fn push(&mut self, at: usize, key: &[u8], header: RowHeader, value: NewValue<'_>) {
-        let mut packed_key = key;
-        if key.len() > PACKED_KEY_BYTES_MAX {
+        let packed_key: &[u8] = if key.len() > PACKED_KEY_BYTES_MAX {
             self.replace_large(key_bit(at), Some(Large::String(Bytes::from(key))));
-            packed_key = &[];
-        }
+            &scan_position(key).to_le_bytes()
+        } else {
+            key
+        };
         let key_length = u8::try_from(packed_key.len()).expect("a packed key is short");
         self.fold();
         self.packed.push(at, [&[key_length], packed_key, header.encode().bytes(), value.packed()]);

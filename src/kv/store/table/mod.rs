@@ -128,7 +128,7 @@ impl Table {
         let row = self.rows.push(key, header, value);
         self.index.insert(key, row);
         self.order.insert((), row, &self.rows);
-        self.positions.insert(Position::of_key(key), row, &self.rows);
+        self.positions.insert(Position::of_row(row, &self.rows), row, &self.rows);
         self.move_deadline(row, None, header.deadline);
         row
     }
@@ -163,7 +163,7 @@ impl Table {
         let key = self.rows.key(row);
         self.index.remove(key, row);
         self.order.remove((), row, &self.rows);
-        self.positions.remove(Position::of_key(key), row, &self.rows);
+        self.positions.remove(Position::of_row(row, &self.rows), row, &self.rows);
         let value = self.rows.swap_remove(row);
 
         let from = self.rows.len();
@@ -171,7 +171,7 @@ impl Table {
             let Row { key, found, .. } = self.rows.get(row);
             self.index.relocate(&key, from, row);
             self.order.relocate((), from, row, &self.rows);
-            self.positions.relocate(Position::of_key(&key), from, row, &self.rows);
+            self.positions.relocate(Position::of_row(row, &self.rows), from, row, &self.rows);
             if let Some(deadline) = found.deadline {
                 self.deadlines.relocate(deadline.into(), from, row, &self.rows);
             }

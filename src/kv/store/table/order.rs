@@ -6,7 +6,7 @@ use super::prefetch::Purpose;
 use super::tree::Number;
 use super::{RowNumber, Rows, Table};
 use crate::kv::store::StoredDeadline;
-use crate::kv::store::scan_order::{POSITION_BITS, scan_position};
+use crate::kv::store::scan_order::{POSITION_BITS, ScanKey};
 
 /// The order of the keys alone.
 impl Number for () {
@@ -35,8 +35,9 @@ impl Number for u64 {
 pub(super) struct Position(u64);
 
 impl Position {
-    pub(super) fn of_key(key: &[u8]) -> Position {
-        Position(scan_position(key))
+    pub(super) fn of_row(row: RowNumber, rows: &Rows) -> Position {
+        let (leaf, at) = rows.leaf(row);
+        Position(leaf.scan_key(at).position())
     }
 }
 
@@ -49,7 +50,7 @@ impl Number for Position {
     }
 
     fn of(_: u32, row: RowNumber, rows: &Rows) -> Position {
-        Position::of_key(rows.key(row))
+        Position::of_row(row, rows)
     }
 }
 
@@ -65,6 +66,11 @@ impl Table {
     /// Iterates in key order, after skipping `rank` keys.
     pub(in crate::kv::store) fn skip_keys(&self, rank: usize) -> impl Iterator<Item = RowNumber> {
         self.order.iter_from(rank).map(|((), row)| row)
+    }
+
+    pub(in crate::kv::store) fn scan_key(&self, row: RowNumber) -> ScanKey<'_> {
+        let (leaf, at) = self.rows.leaf(row);
+        leaf.scan_key(at)
     }
 
     /// Iterates in SCAN order, starting at `position`.

@@ -10,7 +10,7 @@
 //!
 //! A long key, a long string or a collection is *large*. It is kept beside the buffer and is empty
 //! in the row. That bounds the bytes that a write must move or copy, and lets replies share a long
-//! string.
+//! string. In place of a long key, the row has its SCAN position, which would be slow to compute.
 
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;

@@ -70,7 +70,10 @@ impl Pair {
             all.sort();
             all
         };
-        let with_key = |row| (scan_position(key(row)), key(row));
+        let with_key = |row| (table.scan_key(row).position(), key(row));
+        let is_stored = |row| table.scan_key(row).stored_position.is_some();
+        let is_long = |row| key(row).len() > PACKED_KEY_BYTES_MAX;
+        assert!(table.in_scan_order(0).all(|row| is_stored(row) == is_long(row)));
         assert!(table.in_scan_order(0).map(with_key).eq(sorted(&|key| Some(scan_position(key)))));
         let by_deadline = table.in_deadline_order(0.into()).map(|(at, row)| (at.into(), key(row)));
         assert!(by_deadline.eq(sorted(&|key| model[key].2.map(u64::from))));

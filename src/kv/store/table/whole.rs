@@ -31,7 +31,7 @@ impl Table {
     pub(in crate::kv::store) fn finish_loading(&mut self) {
         let rows = &self.rows;
         self.order = Tree::from_sorted(&Vec::from_iter((0..rows.len()).map(|it| ((), it))), rows);
-        self.positions = rows.sorted_by(|row| Some(Position::of_key(rows.key(row))));
+        self.positions = rows.sorted_by(|row| Some(Position::of_row(row, rows)));
         self.deadlines = rows.sorted_by(|row| rows.get(row).found.deadline.map(u64::from));
         self.expiring = self.deadlines.len();
     }
@@ -95,7 +95,7 @@ impl Table {
         assert_eq!((self.order.len(), self.positions.len()), (self.len(), self.len()));
         assert!((0..rows.len()).all(|row| self.row_of(rows.key(row)) == Some(row)));
         assert!(self.index.len_and_capacity().0 == self.len() || !self.index.is_complete());
-        let head = |row| Position::of_key(rows.key(row)).head();
+        let head = |row| Position::of_row(row, rows).head();
         assert!(self.positions.iter_from(0).all(|(stored, row)| stored == head(row)));
         let deadline = |row| rows.get(row).found.deadline;
         assert!(self.in_deadline_order(0.into()).all(|(at, row)| Some(at) == deadline(row)));
