@@ -3,7 +3,7 @@
 //! A clone shares the buffer. While it does, a written row goes into a *patch*, which is a second
 //! buffer with only the rows that differ. Otherwise a few scattered writes during a snapshot would
 //! copy most of the store. The first write after the clone is gone *folds* the patch into the
-//! buffer. The defragmenter folds the patches of the leaves that nobody writes to.
+//! buffer. [Later entries](super::patches) fold the patches of the leaves that nobody writes to.
 
 use std::hint::black_box;
 use std::ops::Range;
@@ -17,8 +17,8 @@ use crate::kv::store::scan_order::{ScanKey, scan_position};
 use crate::kv::store::value::StoredString::Plain;
 use crate::kv::store::value::{Found, Value, Versioned};
 
-/// One more written row makes the leaf copy its buffer. A patch can outlive its clone for a long
-/// time, so this bounds the memory that no limit counts.
+/// One more written row makes the leaf copy its buffer. This bounds the memory that no limit
+/// counts.
 const PATCH_ROWS_MAX: usize = LEAF_ROWS / 4;
 
 /// Up to [`LEAF_ROWS`] rows.
@@ -102,6 +102,12 @@ impl Leaf {
     #[inline]
     pub(super) fn is_shared(&self) -> bool {
         self.packed.is_shared()
+    }
+
+    /// Whether a write would create a patch.
+    #[inline]
+    pub(super) fn needs_patch(&self) -> bool {
+        self.patch.is_none() && self.is_shared()
     }
 
     pub(super) fn unpacked(&self, at: usize) -> &(Bytes, Versioned) {
@@ -206,7 +212,7 @@ impl Leaf {
     }
 
     #[inline]
-    fn fold(&mut self) {
+    pub(super) fn fold(&mut self) {
         let Some(patch) = self.patch.take() else { return };
         for at in patch.rows() {
             self.packed.splice(at, 0..self.packed.row(at).len(), [patch.row(at)]);

@@ -27,6 +27,7 @@ mod defragment;
 mod leaf;
 mod order;
 mod packed;
+mod patches;
 mod prefetch;
 mod row;
 mod search;
@@ -46,6 +47,7 @@ use crate::kv::digest;
 use leaf::Leaf;
 use order::Position;
 use packed::LEAF_ROWS;
+use patches::PatchedLeaves;
 use tree::Tree;
 
 pub(crate) use defragment::DefragmentCursor;
@@ -307,6 +309,7 @@ struct Rows {
     /// Every branch but the last is full, and none is empty.
     branches: Vec<Arc<Branch>>,
     len: RowNumber,
+    patched: PatchedLeaves,
 }
 
 /// Every leaf is full, except the last leaf of the last branch.
@@ -373,6 +376,9 @@ impl Rows {
         let branch = Arc::make_mut(&mut self.branches[row / BRANCH_ROWS]);
         let leaf = Arc::make_mut(branch[row / LEAF_ROWS % BRANCH_LEAVES].get_or_insert_default());
         leaf.drop_unpacked();
+        if leaf.needs_patch() {
+            self.patched.add(row / LEAF_ROWS, (self.len as usize).div_ceil(LEAF_ROWS));
+        }
         (leaf, row % LEAF_ROWS)
     }
 }

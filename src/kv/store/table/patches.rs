@@ -1,0 +1,68 @@
+//! Finds the patches of the [leaves](super::leaf) again, to fold them when their clone is gone.
+//!
+//! No limit counts a patch. A script that writes many keys makes a clone, so scripts alone would
+//! leave a patch in most leaves.
+
+use triomphe::Arc;
+
+use super::{BRANCH_LEAVES, Rows, Table};
+
+/// Each entry folds the patches of the entry before it, and this many older ones.
+const OLD_PATCHES_PER_ENTRY: usize = 64;
+
+/// The leaves that may have a patch. The defragmenter finds any others.
+#[derive(Debug, Default)]
+pub(super) struct PatchedLeaves {
+    /// The newest is last.
+    numbers: Vec<u32>,
+    /// How many of them were left when the current entry began.
+    old_count: usize,
+}
+
+impl PatchedLeaves {
+    /// While clones overlap, nothing is folded, and a leaf can be added many times.
+    pub(super) fn add(&mut self, number: usize, leaf_count: usize) {
+        if self.numbers.len() < leaf_count {
+            self.numbers.push(number as u32);
+        }
+    }
+}
+
+/// Copying the list would make a clone slow.
+impl Clone for PatchedLeaves {
+    fn clone(&self) -> PatchedLeaves {
+        PatchedLeaves::default()
+    }
+}
+
+impl Table {
+    /// To be called between entries. It changes no content.
+    #[inline]
+    pub(in crate::kv::store) fn fold_patches(&mut self) {
+        if !self.rows.patched.numbers.is_empty() {
+            self.rows.fold_patches();
+        }
+    }
+}
+
+impl Rows {
+    fn fold_patches(&mut self) {
+        let kept = self.patched.old_count.saturating_sub(OLD_PATCHES_PER_ENTRY);
+        while let Some(&number) = self.patched.numbers[kept..].last()
+            && self.fold_leaf(number as usize).is_some()
+        {
+            self.patched.numbers.pop();
+        }
+        self.patched.old_count = self.patched.numbers.len();
+    }
+
+    /// Returns `None` if a clone still uses the leaf. The leaf may no longer exist.
+    fn fold_leaf(&mut self, number: usize) -> Option<()> {
+        if let Some(branch) = self.branches.get_mut(number / BRANCH_LEAVES)
+            && let Some(leaf) = &mut Arc::get_mut(branch)?[number % BRANCH_LEAVES]
+        {
+            Arc::get_mut(leaf).filter(|leaf| !leaf.is_shared())?.fold();
+        }
+        Some(())
+    }
+}
