@@ -45,6 +45,7 @@ pub fn choose(stage: Stage, seed: u64) -> Option<(u32, Script)> {
         (Stage::Snapshots, 5) => (5, snapshots::snapshot_between_votes),
         (Stage::Snapshots, 7) => (5, snapshots::conflict_after_the_snapshot),
         (Stage::Snapshots, 8) => (5, snapshots::on_compacted_logs),
+        (Stage::Snapshots, 9) => (3, snapshots::snapshot_of_a_prefix),
         (Stage::Snapshots, 10) => (3, snapshots::late_snapshots),
         _ => return None,
     })

@@ -129,6 +129,28 @@ pub fn conflict_after_the_snapshot(cluster: &mut Cluster) -> Check {
     cluster.replicate(&[a, d, e], 1)
 }
 
+/// The acknowledgements of `c` are late, so it is sent a snapshot of a prefix of its log. They then
+/// commit the rest of that log, which `c` must keep (rule 6).
+pub fn snapshot_of_a_prefix(cluster: &mut Cluster) -> Check {
+    let [a, b, c, ..] = ALL;
+    cluster.elect(&[a, b, c])?;
+    cluster.replicate(&[a, b, c], 1)?;
+    let prefix = [1, FULL_LOG, 2 * FULL_LOG][cluster.variant(3)];
+    let late = delay_replies(cluster, [prefix, FULL_LOG, 0], 100)?;
+    // The messages after the snapshot would bring the entries again.
+    let snapshots = cluster.servers[&c].snapshots;
+    for at in late {
+        if cluster.network[at].to == c && cluster.servers[&c].snapshots == snapshots {
+            cluster.pass(a, &[c], at..at + 1)?;
+        }
+    }
+    if cluster.variant(2) == 0 {
+        cluster.next((c, Action::Restart))?;
+    }
+    cluster.elect(&[b, c])?;
+    cluster.replicate(&[b, c], 1)
+}
+
 /// Whatever `a` sends while it waits for `c` arrives only after `c` has applied later entries.
 pub fn late_snapshots(cluster: &mut Cluster) -> Check {
     let [a, b, c, ..] = ALL;
