@@ -8,9 +8,10 @@
 //!     1               1      3 to 8        usually 6               8
 //! ```
 //!
-//! A long key, a long string or a collection is *large*. It is kept beside the buffer and is empty
-//! in the row. That bounds the bytes that a write must move or copy, and lets replies share a long
-//! string. In place of a long key, the row has its SCAN position, which would be slow to compute.
+//! A long key, a long string or a collection is *large*. It is kept beside the buffer. That bounds
+//! the bytes that a write must move or copy, and lets replies share a long string. A large value is
+//! empty in the row. In place of a long key, the row has its SCAN position, which would be slow to
+//! compute.
 
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
