@@ -40,9 +40,9 @@ fn value(number: usize) -> String {
     format!("{number:06}").repeat(VALUE_BYTES / 6)
 }
 
-/// A snapshot in progress may still free space, so the disk counts as full only after no write has
-/// succeeded for this long.
-const FULL_FOR: Duration = Duration::from_secs(1);
+/// The next snapshot may still free space, and a server begins at most one per second for that
+/// purpose. So the disk counts as full only after no write has succeeded for this long.
+const FULL_FOR: Duration = Duration::from_secs(3);
 
 /// Sets keys until they are refused with NOSPACE, and returns the acknowledged ones.
 fn fill(client: &mut Client, prefix: &str) -> BTreeMap<String, String> {
