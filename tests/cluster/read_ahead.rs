@@ -94,6 +94,37 @@ fn a_pipeline_beyond_the_limit_ends_with_an_error_and_its_rest_is_not_executed()
     });
 }
 
+/// The memory for an entry is never free on this server, so no connection gets the overdraft. The
+/// unread replies fill the budget, and the client reads them only after it has sent everything.
+#[test]
+#[cfg(target_os = "linux")]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_pipeline_that_will_get_no_memory_ends_with_an_error_and_loses_no_reply() {
+    const ROUNDS: usize = 600;
+    let run = |driver: Driver| {
+        let cluster = Cluster::prepare(1);
+        cluster.limit("client_memory_bytes = \"8MiB\"\nentry_memory_bytes = \"250MiB\"");
+        cluster.init(1);
+        cluster.serve_after(1, &format!("ulimit -d {}", 320 * 1024));
+        cluster.wait_until_settled();
+        let _idle = driver.select(&cluster);
+        let mut client = open(&cluster, Protocol::Line);
+        let round = format!("INCR n\nECHO {}\n", "x".repeat(100_000));
+        (0..ROUNDS).for_each(|_| client.send(&round));
+        let replies = client.read_to_end();
+        let last = replies.lines().last().expect("a reply");
+        assert!(last.starts_with("-TRYAGAIN") && last.contains("pipeline"), "{last:.99}");
+        let executed = replies.lines().filter(|line| line.starts_with(':')).count();
+        let mut other = open(&cluster, Protocol::Line);
+        assert_eq!(other.call("GET n"), format!("+{executed}"));
+        wait_for_info(&mut other, "client_memory_used:0");
+    };
+    thread::scope(|scope| {
+        scope.spawn(|| run(Driver::Polling));
+        run(Driver::Blocking);
+    });
+}
+
 fn assert_job_stays(other: &mut Connection) {
     assert_eq!(other.integer("RPUSH jobs a"), 1);
     wait_for_info(other, "blocked_clients:0");

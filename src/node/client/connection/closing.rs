@@ -26,6 +26,8 @@ pub enum Close {
     /// The input that was read ahead has stayed at its limit. A client that is blocked on a key
     /// cannot be sent this text, so the caller aborts its connection.
     TooMuchInput(String),
+    /// The server will get no memory for the rest of a pipeline, and the client does not read.
+    StuckPipeline,
     /// The client has not authenticated within this time.
     LoginTimeout(Duration),
     /// The last message follows all pending replies, so that the client does not take it for one.
@@ -75,6 +77,14 @@ impl Connection {
                 self.log_closing(&text);
                 self.push_last_error(Protocol::FALLBACK, InvalidRequest::TooBig(text).into());
                 true
+            }
+            Close::StuckPipeline => {
+                self.log_closing("the memory for clients is used up by unfinished pipelines");
+                let error = Reply::busy(
+                    "the memory for clients (limits.client_memory_bytes) is used up, and the rest \
+                     of this pipeline is not executed; try again, or send shorter pipelines",
+                );
+                return self.close(Close::Refused(error));
             }
             Close::LoginTimeout(timeout) => {
                 self.log_closing("it has not authenticated within auth.timeout_ms");

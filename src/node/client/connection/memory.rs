@@ -401,7 +401,7 @@ impl Connection {
     }
 
     /// What the connection holds or has reserved, including values that others may share.
-    fn total_bytes(&self) -> usize {
+    pub(super) fn total_bytes(&self) -> usize {
         self.held_bytes().max(self.memory.account.reserved_bytes()) + self.replies.shared_bytes()
     }
 

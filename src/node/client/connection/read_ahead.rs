@@ -23,7 +23,7 @@ const CHUNK_OVERHEAD_BYTES: usize = 64;
 /// A socket must be full for this long, so that a client which reads as it sends costs no memory.
 const FULL_SOCKET_DELAY: Duration = Duration::from_millis(100);
 
-/// At the limit, a client has this long to read a reply or be unblocked.
+/// At the limit, or without memory, a client has this long to read a reply or be unblocked.
 const LIMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often a blocked client looks for free memory. It takes no turn among the connections that
@@ -133,6 +133,13 @@ impl Connection {
         );
         self.close(Close::TooMuchInput(text));
         if self.is_blocked_on_keys() { Intake::Abort } else { Intake::Read }
+    }
+
+    /// What the connection holds, if its client seems to read nothing until the server has taken
+    /// the rest of its pipeline, and the server has no memory for that. Otherwise 0.
+    pub fn stuck_pipeline_bytes(&self, full_since: Option<Instant>, now: Instant) -> usize {
+        let has_stalled = full_since.is_some_and(|since| since + LIMIT_TIMEOUT <= now);
+        if has_stalled && self.memory.read_ahead.needs_memory { self.total_bytes() } else { 0 }
     }
 
     /// Takes the result of a read that [`intake`](Self::intake) has asked for. It is empty at the

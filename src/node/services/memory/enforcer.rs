@@ -11,6 +11,7 @@ use super::budget::{Account, ClientBudget};
 use super::policy::eviction::{STALL_TIMEOUT, Stall};
 use super::pressure::POLL_INTERVAL;
 use crate::config::memory::Pool;
+use crate::node::client::connection::Close;
 use crate::node::client::{Client, ClientSocket};
 use crate::node::clock;
 use crate::node::context::Node;
@@ -20,12 +21,17 @@ use crate::server::gateway::ClientId;
 /// How often the progress of all connections is sampled, unless most of the budget is free.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
+/// For how long the memory for the overdraft must be lacking before it is no longer expected.
+const DEADLOCK_TIMEOUT: Duration = Duration::from_secs(3);
+
 #[derive(Default)]
 pub struct Enforcer {
     sampled_at: Option<Instant>,
     was_needed: bool,
     /// Since when the server has lacked the memory for the overdraft.
     stuck_since: Option<Instant>,
+    /// For how long the samples have found it lacking, while no work was about to free any.
+    lacking_for: Duration,
     /// The shortened timeout for stalls, and when it was set.
     timeout: Option<(Duration, Instant)>,
 }
@@ -53,6 +59,9 @@ impl Enforcer {
         if budget.waiting() > 0 {
             node.memory.shares.report_full(Pool::Clients);
         }
+        if self.is_overdraft_out_of_reach(node) {
+            end_deadlock(node, now);
+        }
         // One more sample wakes the connections that have waited for the others.
         let is_needed =
             mem::replace(&mut self.was_needed, budget.needs_enforcer()) || self.was_needed;
@@ -62,11 +71,46 @@ impl Enforcer {
             self.timeout = budget.load().shorter_timeout(timeout).map(|it| (it, now)).or(recent);
         }
     }
+
+    /// Call it once for each sample.
+    fn is_overdraft_out_of_reach(&mut self, node: &Node) -> bool {
+        if may_overdraw(node) {
+            self.lacking_for = Duration::ZERO;
+        } else if !node.memory.gauge.measure().will_free_memory() {
+            self.lacking_for += SAMPLE_INTERVAL;
+        }
+        self.lacking_for >= DEADLOCK_TIMEOUT
+    }
+}
+
+/// The overdraft comes out of the memory that is kept free for an entry.
+fn may_overdraw(node: &Node) -> bool {
+    let gauge = &node.memory.gauge;
+    node.memory.budget.waiting() == 0 || gauge.admits_large(gauge.plan.bytes(Pool::Entry))
+}
+
+/// Without the overdraft, clients that send their whole pipeline before they read can wait for each
+/// other indefinitely. The largest then loses the rest of its pipeline, but none of its replies.
+fn end_deadlock(node: &Node, now: Instant) {
+    let size = |client: &Client| {
+        client.with_connection_and_stall(|it, full_since| it.stuck_pipeline_bytes(full_since, now))
+    };
+    let sizes = Vec::from_iter(node.clients.all().into_iter().map(|it| (size(&it), it)));
+    let stuck_bytes = sizes.iter().map(|(bytes, _)| bytes).sum();
+    if node.memory.budget.load().is_deadlocked(stuck_bytes)
+        && let Some((_, client)) = sizes.iter().max_by_key(|(bytes, _)| bytes)
+    {
+        client.with_connection_and_stall(|connection, full_since| {
+            let is_stuck = connection.stuck_pipeline_bytes(full_since, now) > 0;
+            connection.close_if(is_stuck.then_some(Close::StuckPipeline));
+        });
+        client.wake();
+    }
 }
 
 /// Returns `false` if the next connection needs the overdraft, and the server has no memory for it.
 fn grant_reservations(node: &Node) -> bool {
-    let (budget, gauge) = (&node.memory.budget, &node.memory.gauge);
+    let budget = &node.memory.budget;
     // Only as many as wait now: a connection may be back in the queue at once.
     let serve = |next: fn(&ClientBudget) -> Option<ClientId>, grant: fn(&mut Account) -> bool| {
         let waiters = (0..budget.waiting()).map_while(|_| node.clients.get(next(budget)?));
@@ -75,8 +119,7 @@ fn grant_reservations(node: &Node) -> bool {
             .inspect(|it| it.wake())
             .count()
     };
-    // The overdraft comes out of the memory that is kept free for an entry.
-    let may_overdraw = budget.waiting() == 0 || gauge.admits_large(gauge.plan.bytes(Pool::Entry));
+    let may_overdraw = may_overdraw(node);
     let grant = if may_overdraw { Account::grant } else { Account::grant_if_free };
     let granted = serve(ClientBudget::next_waiter, grant);
     serve(ClientBudget::small_waiter, Account::grant_if_free);

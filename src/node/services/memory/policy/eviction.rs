@@ -101,6 +101,12 @@ impl ClientLoad {
         is_needed && !self.lends_to(stall)
     }
 
+    /// Whether connections that all wait for more memory hold so much that no other connection can
+    /// make enough space for them.
+    pub fn is_deadlocked(&self, stuck_bytes: usize) -> bool {
+        stuck_bytes > self.used_bytes.max(self.limit_bytes) / 4 * 3
+    }
+
     /// The timeout after a round of evictions. It falls while they do not suffice, because
     /// thousands of stalled clients are admitted only a few at a time.
     pub fn shorter_timeout(&self, timeout: Duration) -> Option<Duration> {

@@ -118,14 +118,16 @@ impl Measured<'_> {
         if self.has_snapshot { 2 * bytes } else { bytes }
     }
 
+    /// Whether work is in progress whose end will free memory.
+    pub fn will_free_memory(&self) -> bool {
+        self.has_slow_reads || self.has_snapshot || self.has_entry || self.has_garbage
+    }
+
     /// Beyond their share, connections must leave the memory for an entry. A shortage that passes
     /// by itself is no reason to refuse one, unless nothing is left.
     pub fn admits_connection(&self, open: u64) -> bool {
-        let is_passing = self.has_slow_reads
-            || self.has_snapshot
-            || self.has_entry
-            || self.has_garbage
-            || self.client_bytes > self.share(Pool::Clients) / 2;
+        let is_passing =
+            self.will_free_memory() || self.client_bytes > self.share(Pool::Clients) / 2;
         // Few entries need their whole share, so the threads may take a part of it.
         let entry_bytes = self.share(Pool::Entry).saturating_sub(self.thread_bytes);
         open * CONNECTION_BYTES <= self.share(Pool::Connections)

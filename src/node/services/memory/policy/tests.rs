@@ -197,6 +197,18 @@ fn stall(kib: usize, duration_ms: u64) -> Stall {
 }
 
 #[test]
+fn pipelines_are_deadlocked_only_if_no_other_client_can_make_space_for_them() {
+    for (case, used_mib, stuck_mib, expected) in [
+        ("they hold the whole budget", 32, 31, true),
+        ("a slow reader holds half of it", 32, 16, false),
+        ("paused clients have borrowed much more", 100, 31, false),
+        ("they only queue behind a large request", 4, 4, false),
+    ] {
+        assert_eq!(load(used_mib, 32, 2).is_deadlocked(stuck_mib << 20), expected, "{case}");
+    }
+}
+
+#[test]
 fn a_stalled_client_is_evicted_only_if_that_helps_others_that_lack_memory() {
     let (worker, small, spare, full) =
         (stall(4000, 3000), stall(100, 3000), load(60, 200, 5), load(32, 32, 1));
