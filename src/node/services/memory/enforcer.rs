@@ -96,8 +96,10 @@ fn end_deadlock(node: &Node, now: Instant) {
         client.with_connection_and_stall(|it, full_since| it.stuck_pipeline_bytes(full_since, now))
     };
     let sizes = Vec::from_iter(node.clients.all().into_iter().map(|it| (size(&it), it)));
-    let stuck_bytes = sizes.iter().map(|(bytes, _)| bytes).sum();
-    if node.memory.budget.load().is_deadlocked(stuck_bytes)
+    let (stuck_bytes, load) =
+        (sizes.iter().map(|(bytes, _)| bytes).sum(), node.memory.budget.load());
+    log::debug!("no overdraft: stuck={stuck_bytes} {load:?}");
+    if load.is_deadlocked(stuck_bytes)
         && let Some((_, client)) = sizes.iter().max_by_key(|(bytes, _)| bytes)
     {
         client.with_connection_and_stall(|connection, full_since| {

@@ -32,7 +32,7 @@ pub struct Stall {
 }
 
 /// The budget of the connections at one moment.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub struct ClientLoad {
     pub limit_bytes: usize,
     /// The limit, plus what may be borrowed.
@@ -101,10 +101,11 @@ impl ClientLoad {
         is_needed && !self.lends_to(stall)
     }
 
-    /// Whether connections that all wait for more memory hold so much that no other connection can
-    /// make enough space for them.
+    /// Whether the connections that wait for more memory before they free any are the main reason
+    /// why there is none. They need not hold all of it, because they may queue behind a large
+    /// request that waits for theirs.
     pub fn is_deadlocked(&self, stuck_bytes: usize) -> bool {
-        stuck_bytes > self.used_bytes.max(self.limit_bytes) / 4 * 3
+        stuck_bytes > (self.counted_bytes() / 2).max(self.limit_bytes / 4)
     }
 
     /// The timeout after a round of evictions. It falls while they do not suffice, because

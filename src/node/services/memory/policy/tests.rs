@@ -197,14 +197,16 @@ fn stall(kib: usize, duration_ms: u64) -> Stall {
 }
 
 #[test]
-fn pipelines_are_deadlocked_only_if_no_other_client_can_make_space_for_them() {
-    for (case, used_mib, stuck_mib, expected) in [
-        ("they hold the whole budget", 32, 31, true),
-        ("a slow reader holds half of it", 32, 16, false),
-        ("paused clients have borrowed much more", 100, 31, false),
-        ("they only queue behind a large request", 4, 4, false),
+fn pipelines_are_deadlocked_only_if_they_are_why_memory_is_used_up() {
+    for (case, load, stuck_mib, expected) in [
+        ("they hold the whole budget", load(32, 32, 2), 31, true),
+        ("a large request waits for their memory", load(20, 32, 2), 18, true),
+        ("paused clients may keep what they have borrowed", load(40, 52, 2), 18, true),
+        ("it has been recalled", load(100, 32, 2), 31, false),
+        ("a slow reader holds more", load(32, 32, 2), 15, false),
+        ("they only queue behind a huge request", load(4, 32, 2), 4, false),
     ] {
-        assert_eq!(load(used_mib, 32, 2).is_deadlocked(stuck_mib << 20), expected, "{case}");
+        assert_eq!(load.is_deadlocked(stuck_mib << 20), expected, "{case}");
     }
 }
 
