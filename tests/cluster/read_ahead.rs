@@ -101,16 +101,19 @@ fn a_pipeline_beyond_the_limit_ends_with_an_error_and_its_rest_is_not_executed()
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pipeline_that_will_get_no_memory_ends_with_an_error_and_loses_no_reply() {
     const ROUNDS: usize = 600;
+    const PAUSE_MAX_MS: u128 = 7000;
     let run = |driver: Driver| {
         let cluster = Cluster::prepare(1);
-        cluster.limit("client_memory_bytes = \"8MiB\"\nentry_memory_bytes = \"250MiB\"");
+        let memory = "client_memory_bytes = \"8MiB\"\nentry_memory_bytes = \"250MiB\"";
+        cluster.limit(&format!("{memory}\nrequest_arrival_ms = {PAUSE_MAX_MS}"));
         cluster.init(1);
         cluster.serve_after(1, &format!("ulimit -d {}", 320 * 1024));
         cluster.wait_until_settled();
         let _idle = driver.select(&cluster);
-        let mut client = open(&cluster, Protocol::Line);
+        let (mut client, start) = (open(&cluster, Protocol::Line), std::time::Instant::now());
         let round = format!("INCR n\nECHO {}\n", "x".repeat(100_000));
         (0..ROUNDS).for_each(|_| client.send(&round));
+        assert!(start.elapsed().as_millis() >= PAUSE_MAX_MS, "the reader may only have paused");
         let replies = client.read_to_end();
         let last = replies.lines().last().expect("a reply");
         assert!(last.starts_with("-TRYAGAIN") && last.contains("pipeline"), "{last:.99}");

@@ -23,7 +23,7 @@ const CHUNK_OVERHEAD_BYTES: usize = 64;
 /// A socket must be full for this long, so that a client which reads as it sends costs no memory.
 const FULL_SOCKET_DELAY: Duration = Duration::from_millis(100);
 
-/// At the limit, or without memory, a client has this long to read a reply or be unblocked.
+/// At the limit, a client has this long to read a reply or be unblocked.
 const LIMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often a blocked client looks for free memory. It takes no turn among the connections that
@@ -135,10 +135,10 @@ impl Connection {
         if self.is_blocked_on_keys() { Intake::Abort } else { Intake::Read }
     }
 
-    /// What the connection holds, if its client seems to read nothing until the server has taken
-    /// the rest of its pipeline, and the server has no memory for that. Otherwise 0.
+    /// What the connection holds, if the server has no memory for the rest of its pipeline, and its
+    /// client has read nothing for longer than a client may pause. Otherwise 0.
     pub fn stuck_pipeline_bytes(&self, full_since: Option<Instant>, now: Instant) -> usize {
-        let has_stalled = full_since.is_some_and(|since| since + LIMIT_TIMEOUT <= now);
+        let has_stalled = full_since.is_some_and(|since| since + self.request_timeout <= now);
         if has_stalled && self.memory.read_ahead.needs_memory { self.total_bytes() } else { 0 }
     }
 

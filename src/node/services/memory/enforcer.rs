@@ -21,9 +21,6 @@ use crate::server::gateway::ClientId;
 /// How often the progress of all connections is sampled, unless most of the budget is free.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// For how long the memory for the overdraft must be lacking before it is no longer expected.
-const DEADLOCK_TIMEOUT: Duration = Duration::from_secs(3);
-
 #[derive(Default)]
 pub struct Enforcer {
     sampled_at: Option<Instant>,
@@ -72,14 +69,14 @@ impl Enforcer {
         }
     }
 
-    /// Call it once for each sample.
+    /// Whether nobody could get it for as long as a client may pause. Call it once for each sample.
     fn is_overdraft_out_of_reach(&mut self, node: &Node) -> bool {
-        if may_overdraw(node) {
+        if node.memory.budget.is_overdrawn() || may_overdraw(node) {
             self.lacking_for = Duration::ZERO;
         } else if !node.memory.gauge.measure().will_free_memory() {
             self.lacking_for += SAMPLE_INTERVAL;
         }
-        self.lacking_for >= DEADLOCK_TIMEOUT
+        self.lacking_for >= Duration::from_millis(node.config.limits.request_arrival_ms)
     }
 }
 
@@ -90,18 +87,20 @@ fn may_overdraw(node: &Node) -> bool {
 }
 
 /// Without the overdraft, clients that send their whole pipeline before they read can wait for each
-/// other indefinitely. The largest then loses the rest of its pipeline, but none of its replies.
+/// other indefinitely. The rest of the largest pipeline is then refused, so that its client reads.
 fn end_deadlock(node: &Node, now: Instant) {
     let size = |client: &Client| {
         client.with_connection_and_stall(|it, full_since| it.stuck_pipeline_bytes(full_since, now))
     };
     let sizes = Vec::from_iter(node.clients.all().into_iter().map(|it| (size(&it), it)));
-    let (stuck_bytes, load) =
-        (sizes.iter().map(|(bytes, _)| bytes).sum(), node.memory.budget.load());
+    let stuck_bytes = sizes.iter().map(|(bytes, _)| bytes).sum();
+    let load = node.memory.budget.load();
     log::debug!("no overdraft: stuck={stuck_bytes} {load:?}");
     if load.is_deadlocked(stuck_bytes)
         && let Some((_, client)) = sizes.iter().max_by_key(|(bytes, _)| bytes)
     {
+        // A client may have read too little to wake its driver.
+        client.flush(&mut Vec::new(), ClientSocket::send_nonblocking);
         client.with_connection_and_stall(|connection, full_since| {
             let is_stuck = connection.stuck_pipeline_bytes(full_since, now) > 0;
             connection.close_if(is_stuck.then_some(Close::StuckPipeline));

@@ -124,6 +124,11 @@ impl ClientBudget {
         self.waiting.load(Relaxed)
     }
 
+    /// Whether a connection has the overdraft.
+    pub fn is_overdrawn(&self) -> bool {
+        self.is_overdrawn.load(Relaxed)
+    }
+
     /// Whether a connection may grow by `bytes` without a reservation.
     pub fn is_plentiful(&self, bytes: usize) -> bool {
         let is_little =
