@@ -27,7 +27,7 @@ pub struct Enforcer {
     was_needed: bool,
     /// Since when the server has lacked the memory for the overdraft.
     stuck_since: Option<Instant>,
-    /// For how long the samples have found it lacking, while no work was about to free any.
+    /// For how long nobody could get the overdraft, while no work was about to free memory.
     lacking_for: Duration,
     /// The shortened timeout for stalls, and when it was set.
     timeout: Option<(Duration, Instant)>,
@@ -69,7 +69,8 @@ impl Enforcer {
         }
     }
 
-    /// Whether nobody could get it for as long as a client may pause. Call it once for each sample.
+    /// Whether nobody could get the overdraft for as long as a client may pause. Each call counts
+    /// as one [`SAMPLE_INTERVAL`].
     fn is_overdraft_out_of_reach(&mut self, node: &Node) -> bool {
         if node.memory.budget.is_overdrawn() || may_overdraw(node) {
             self.lacking_for = Duration::ZERO;
