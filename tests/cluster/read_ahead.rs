@@ -94,37 +94,83 @@ fn a_pipeline_beyond_the_limit_ends_with_an_error_and_its_rest_is_not_executed()
     });
 }
 
-/// The memory for an entry is never free on this server, so no connection gets the overdraft. The
-/// unread replies fill the budget, and the client reads them only after it has sent everything.
-#[test]
+/// What `limits.request_arrival_ms` is set to in a lasting shortage.
 #[cfg(target_os = "linux")]
-#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
-fn a_pipeline_that_will_get_no_memory_ends_with_an_error_and_loses_no_reply() {
-    const ROUNDS: usize = 600;
-    const PAUSE_MAX_MS: u128 = 7000;
+const PAUSE_MAX: Duration = Duration::from_secs(6);
+
+#[cfg(target_os = "linux")]
+const ROUNDS: usize = 600;
+
+/// Runs `test` on both drivers, while another thread sends a pipeline whose unread replies fill the
+/// budget. The memory for an entry is never free, so no connection gets the overdraft. The last
+/// argument of `test` tells whether the pipeline has been sent.
+#[cfg(target_os = "linux")]
+fn in_a_lasting_shortage(test: impl Fn(&Cluster, Connection, &dyn Fn() -> bool) + Sync) {
+    use std::io::Write;
+
     let run = |driver: Driver| {
         let cluster = Cluster::prepare(1);
         let memory = "client_memory_bytes = \"8MiB\"\nentry_memory_bytes = \"250MiB\"";
-        cluster.limit(&format!("{memory}\nrequest_arrival_ms = {PAUSE_MAX_MS}"));
+        cluster.limit(&format!("{memory}\nrequest_arrival_ms = {}", PAUSE_MAX.as_millis()));
         cluster.init(1);
         cluster.serve_after(1, &format!("ulimit -d {}", 320 * 1024));
         cluster.wait_until_settled();
         let _idle = driver.select(&cluster);
-        let (mut client, start) = (open(&cluster, Protocol::Line), std::time::Instant::now());
-        let round = format!("INCR n\nECHO {}\n", "x".repeat(100_000));
-        (0..ROUNDS).for_each(|_| client.send(&round));
-        assert!(start.elapsed().as_millis() >= PAUSE_MAX_MS, "the reader may only have paused");
-        let replies = client.read_to_end();
-        let last = replies.lines().last().expect("a reply");
-        assert!(last.starts_with("-TRYAGAIN") && last.contains("pipeline"), "{last:.99}");
-        let executed = replies.lines().filter(|line| line.starts_with(':')).count();
-        let mut other = open(&cluster, Protocol::Line);
-        assert_eq!(other.call("GET n"), format!("+{executed}"));
-        wait_for_info(&mut other, "client_memory_used:0");
+        let client = open(&cluster, Protocol::Line);
+        let mut stream = client.clone_stream();
+        let pipeline = format!("INCR n\nECHO {}\n", "x".repeat(100_000)).repeat(ROUNDS);
+        let sender = thread::spawn(move || stream.write_all(pipeline.as_bytes()));
+        test(&cluster, client, &|| sender.is_finished());
+        sender.join().expect("the sender").expect("send the whole pipeline");
+        wait_for_info(&mut open(&cluster, Protocol::Line), "client_memory_used:0");
     };
     thread::scope(|scope| {
         scope.spawn(|| run(Driver::Polling));
         run(Driver::Blocking);
+    });
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_needs_its_memory() {
+    in_a_lasting_shortage(|cluster, mut client, is_sent| {
+        let mut other = open(cluster, Protocol::Line);
+        for _ in 0..20 {
+            assert_eq!(other.call("SET small value"), "+OK");
+            thread::sleep(PAUSE_MAX / 10);
+        }
+        assert!(!is_sent(), "the server had memory for the whole pipeline");
+        for number in 1..=ROUNDS {
+            assert_eq!(client.line(), format!(":{number}"));
+            assert_eq!(client.line().len(), 100_001);
+        }
+    });
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_pipeline_that_keeps_others_from_memory_ends_with_an_error_and_loses_no_reply() {
+    in_a_lasting_shortage(|cluster, mut client, is_sent| {
+        let mut other = open(cluster, Protocol::Line);
+        wait_for_info(&mut other, "clients_waiting_for_memory:1");
+        let large = Protocol::Resp.encode(&format!("ECHO {}", "y".repeat(3 * MIB / 2)));
+        let replies = thread::scope(|scope| {
+            scope.spawn(|| {
+                wait_for("a large request is served", TIMEOUT, || {
+                    let mut bystander = open(cluster, Protocol::Resp);
+                    bystander.try_send(&large).ok()?;
+                    bystander.try_reply().ok().filter(|reply| reply[0].starts_with("+y"))
+                })
+            });
+            wait_for("the server discards the rest", TIMEOUT, || is_sent().then_some(()));
+            client.read_to_end()
+        });
+        let last = replies.lines().last().expect("a reply");
+        assert!(last.starts_with("-TRYAGAIN") && last.contains("pipeline"), "{last:.99}");
+        let executed = replies.lines().filter(|line| line.starts_with(':')).count();
+        assert_eq!(other.call("GET n"), format!("+{executed}"));
     });
 }
 

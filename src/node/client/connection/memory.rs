@@ -237,6 +237,11 @@ impl Connection {
         self.memory.refuse_at.is_some_and(|at| at <= now)
     }
 
+    /// Whether a request has waited for memory for so long that it is likely to be refused.
+    pub fn is_nearly_overdue(&self, now: Instant) -> bool {
+        self.is_overdue(now + self.memory.wait_max / 2)
+    }
+
     /// Whether a large request waits for the server's memory, and not for the budget.
     fn awaits_free_memory(&self) -> bool {
         self.memory.paused.is_some() && !self.memory.is_waiting() && !self.memory.is_held_back

@@ -89,11 +89,16 @@ fn may_overdraw(node: &Node) -> bool {
 
 /// Without the overdraft, clients that send their whole pipeline before they read can wait for each
 /// other indefinitely. The rest of the largest pipeline is then refused, so that its client reads.
+/// A client that has only paused looks the same, so this waits until another request is at stake.
 fn end_deadlock(node: &Node, now: Instant) {
+    let clients = node.clients.all();
+    if !clients.iter().any(|client| client.with_connection(|it| it.is_nearly_overdue(now))) {
+        return;
+    }
     let size = |client: &Client| {
         client.with_connection_and_stall(|it, full_since| it.stuck_pipeline_bytes(full_since, now))
     };
-    let sizes = Vec::from_iter(node.clients.all().into_iter().map(|it| (size(&it), it)));
+    let sizes = Vec::from_iter(clients.into_iter().map(|it| (size(&it), it)));
     let stuck_bytes = sizes.iter().map(|(bytes, _)| bytes).sum();
     let load = node.memory.budget.load();
     log::debug!("no overdraft: stuck={stuck_bytes} {load:?}");
