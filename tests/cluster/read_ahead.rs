@@ -105,7 +105,7 @@ const ROUNDS: usize = 600;
 /// budget. The memory for an entry is never free, so no connection gets the overdraft. The last
 /// argument of `test` tells whether the pipeline has been sent.
 #[cfg(target_os = "linux")]
-fn in_a_lasting_shortage(test: impl Fn(&Cluster, Connection, &dyn Fn() -> bool) + Sync) {
+fn in_a_lasting_shortage(test: impl Fn(&Cluster, Connection, &(dyn Fn() -> bool + Sync)) + Sync) {
     use std::io::Write;
 
     let run = |driver: Driver| {
@@ -153,20 +153,23 @@ fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_needs_its_memory
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pipeline_that_keeps_others_from_memory_ends_with_an_error_and_loses_no_reply() {
     in_a_lasting_shortage(|cluster, mut client, is_sent| {
-        let mut other = open(cluster, Protocol::Line);
-        wait_for_info(&mut other, "clients_waiting_for_memory:1");
         let large = Protocol::Resp.encode(&format!("ECHO {}", "y".repeat(3 * MIB / 2)));
         let replies = thread::scope(|scope| {
+            // The first requests may be served before the pipeline has filled the budget.
             scope.spawn(|| {
-                wait_for("a large request is served", TIMEOUT, || {
+                wait_for("a large request is served after the pipeline", TIMEOUT, || {
                     let mut bystander = open(cluster, Protocol::Resp);
                     bystander.try_send(&large).ok()?;
-                    bystander.try_reply().ok().filter(|reply| reply[0].starts_with("+y"))
+                    bystander
+                        .try_reply()
+                        .ok()
+                        .filter(|reply| reply[0].starts_with("+y") && is_sent())
                 })
             });
             wait_for("the server discards the rest", TIMEOUT, || is_sent().then_some(()));
             client.read_to_end()
         });
+        let mut other = open(cluster, Protocol::Line);
         let last = replies.lines().last().expect("a reply");
         assert!(last.starts_with("-TRYAGAIN") && last.contains("pipeline"), "{last:.99}");
         let executed = replies.lines().filter(|line| line.starts_with(':')).count();
