@@ -1,5 +1,7 @@
 use std::io::{Read, Write};
-use std::net::TcpListener;
+use std::net::{Shutdown, TcpListener};
+
+use socket2::SockRef;
 
 use crate::cli::client::Connector;
 use crate::protocol::introspect::{StatusDetails, StatusReport};
@@ -64,6 +66,8 @@ fn a_timeout_is_distinguished_from_a_closed_port() {
     let address = listener.local_addr().expect("it is bound").to_string();
     let error = probe_of(&address).error.expect("there is no reply");
     assert_eq!(error, "connected, but no answer within 2 s");
+    // A child process of another test may hold a copy of the socket until it executes its program.
+    let _unsupported_on_macos = SockRef::from(&listener).shutdown(Shutdown::Both);
     drop(listener);
     let error = probe_of(&address).error.expect("the port is closed");
     assert!(error.starts_with("cannot be reached: "), "{error}");

@@ -1,7 +1,7 @@
 //! The peer protocol on real loopback sockets.
 
 use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -701,7 +701,10 @@ fn a_remainder_is_not_carried_to_a_new_connection() {
 /// S52: dialling a stopped peer fails quickly, and is retried less and less often.
 #[test]
 fn a_closed_port_fails_at_once_and_the_backoff_grows() {
-    let (listener, address) = listener();
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("it is bound").to_string();
+    // A child process of another test may hold a copy of the socket until it executes its program.
+    let _unsupported_on_macos = SockRef::from(&listener).shutdown(Shutdown::Both);
     drop(listener);
     let since = Instant::now();
     let dialled = dial(&address, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory);
