@@ -105,13 +105,17 @@ const ROUNDS: usize = 600;
 /// budget. The memory for an entry is never free, so no connection gets the overdraft. The last
 /// argument of `test` tells whether the pipeline has been sent.
 #[cfg(target_os = "linux")]
-fn in_a_lasting_shortage(test: impl Fn(&Cluster, Connection, &(dyn Fn() -> bool + Sync)) + Sync) {
+fn in_a_lasting_shortage(
+    request_deadline_ms: u64,
+    test: impl Fn(&Cluster, Connection, &(dyn Fn() -> bool + Sync)) + Sync,
+) {
     use std::io::Write;
 
     let run = |driver: Driver| {
         let cluster = Cluster::prepare(1);
         let memory = "client_memory_bytes = \"8MiB\"\nentry_memory_bytes = \"250MiB\"";
-        cluster.limit(&format!("{memory}\nrequest_arrival_ms = {}", PAUSE_MAX.as_millis()));
+        let arrival = format!("request_arrival_ms = {}", PAUSE_MAX.as_millis());
+        cluster.limit(&format!("{memory}\n{arrival}\nrequest_deadline_ms = {request_deadline_ms}"));
         cluster.init(1);
         cluster.serve_after(1, &format!("ulimit -d {}", 320 * 1024));
         cluster.wait_until_settled();
@@ -133,18 +137,25 @@ fn in_a_lasting_shortage(test: impl Fn(&Cluster, Connection, &(dyn Fn() -> bool 
 #[test]
 #[cfg(target_os = "linux")]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
-fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_needs_its_memory() {
-    in_a_lasting_shortage(|cluster, mut client, is_sent| {
+fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_is_refused() {
+    in_a_lasting_shortage(30_000, |cluster, mut client, is_sent| {
+        // This request waits for more than half of the 24 s after which it would be refused.
+        let (start, mut waiting) = (std::time::Instant::now(), open(cluster, Protocol::Resp));
+        let large = thread::spawn(move || {
+            thread::sleep(PAUSE_MAX / 2);
+            waiting.call(&format!("SET large {}", "y".repeat(1_000_000)))
+        });
         let mut other = open(cluster, Protocol::Line);
-        for _ in 0..20 {
+        while start.elapsed() < PAUSE_MAX * 3 {
             assert_eq!(other.call("SET small value"), "+OK");
             thread::sleep(PAUSE_MAX / 10);
         }
-        assert!(!is_sent(), "the server had memory for the whole pipeline");
+        assert!(!is_sent(), "the pipeline was ended, or there was memory for all of it");
         for number in 1..=ROUNDS {
             assert_eq!(client.line(), format!(":{number}"));
             assert_eq!(client.line().len(), 100_001);
         }
+        assert_eq!(large.join().expect("the large request"), "+OK");
     });
 }
 
@@ -152,7 +163,7 @@ fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_needs_its_memory
 #[cfg(target_os = "linux")]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pipeline_that_keeps_others_from_memory_ends_with_an_error_and_loses_no_reply() {
-    in_a_lasting_shortage(|cluster, mut client, is_sent| {
+    in_a_lasting_shortage(5_000, |cluster, mut client, is_sent| {
         let large = Protocol::Resp.encode(&format!("ECHO {}", "y".repeat(3 * MIB / 2)));
         let replies = thread::scope(|scope| {
             // The first requests may be served before the pipeline has filled the budget.

@@ -229,17 +229,12 @@ impl Connection {
         let extension_ms = deadline_extension_ms(self.memory.account.wanted_bytes()) / 2;
         let wait_max = self.memory.wait_max + Duration::from_millis(extension_ms);
         self.memory.refuse_at.get_or_insert(now + wait_max);
-        if self.is_overdue(now) { self.refuse_waiting_request() } else { next }
+        if self.is_overdue(now) { self.refuse_waiting_request(now) } else { next }
     }
 
     /// Whether a request has waited too long for memory.
     fn is_overdue(&self, now: Instant) -> bool {
         self.memory.refuse_at.is_some_and(|at| at <= now)
-    }
-
-    /// Whether a request has waited for memory for so long that it is likely to be refused.
-    pub fn is_nearly_overdue(&self, now: Instant) -> bool {
-        self.is_overdue(now + self.memory.wait_max / 2)
     }
 
     /// Whether a large request waits for the server's memory, and not for the budget.
@@ -254,7 +249,8 @@ impl Connection {
             || self.memory.is_held_back && !self.must_read_first()
     }
 
-    fn refuse_waiting_request(&mut self) -> Result<Incoming, NoRequest> {
+    fn refuse_waiting_request(&mut self, now: Instant) -> Result<Incoming, NoRequest> {
+        self.replies.budget().record_refusal(now);
         let refusal = Reply::busy(
             "the memory for clients (limits.client_memory_bytes) is used up; nothing was executed, \
              try again",

@@ -21,6 +21,9 @@ use crate::server::gateway::ClientId;
 /// How often the progress of all connections is sampled, unless most of the budget is free.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
+/// For this long after a refusal, one stuck pipeline may be ended in each sample.
+const RECENT_REFUSAL: Duration = Duration::from_secs(2);
+
 #[derive(Default)]
 pub struct Enforcer {
     sampled_at: Option<Instant>,
@@ -89,16 +92,16 @@ fn may_overdraw(node: &Node) -> bool {
 
 /// Without the overdraft, clients that send their whole pipeline before they read can wait for each
 /// other indefinitely. The rest of the largest pipeline is then refused, so that its client reads.
-/// A client that has only paused looks the same, so this waits until another request is at stake.
+/// A client that has only paused looks the same, so this waits until another request has been
+/// refused. A request that is still waiting may yet be served.
 fn end_deadlock(node: &Node, now: Instant) {
-    let clients = node.clients.all();
-    if !clients.iter().any(|client| client.with_connection(|it| it.is_nearly_overdue(now))) {
+    if node.memory.budget.refused_at().is_none_or(|at| at + RECENT_REFUSAL < now) {
         return;
     }
     let size = |client: &Client| {
         client.with_connection_and_stall(|it, full_since| it.stuck_pipeline_bytes(full_since, now))
     };
-    let sizes = Vec::from_iter(clients.into_iter().map(|it| (size(&it), it)));
+    let sizes = Vec::from_iter(node.clients.all().into_iter().map(|it| (size(&it), it)));
     let stuck_bytes = sizes.iter().map(|(bytes, _)| bytes).sum();
     let load = node.memory.budget.load();
     log::debug!("no overdraft: stuck={stuck_bytes} {load:?}");

@@ -36,6 +36,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::time::Instant;
 
 use parking_lot::Mutex;
 
@@ -77,6 +78,7 @@ pub struct ClientBudget {
     /// How many [`ChargedValue`]s exist for each address and length.
     values: Mutex<HashMap<(usize, usize), usize>>,
     evictions: AtomicU64,
+    refused_at: Mutex<Option<Instant>>,
     /// Wakes the thread `client-memory`.
     enforcer: Option<Notifier>,
     gauge: Arc<Gauge>,
@@ -182,6 +184,16 @@ impl ClientBudget {
     /// The number of evictions since the start.
     pub fn evictions(&self) -> u64 {
         self.evictions.load(Relaxed)
+    }
+
+    /// Records that a request was refused because it got no memory before its deadline.
+    pub fn record_refusal(&self, now: Instant) {
+        *self.refused_at.lock() = Some(now);
+    }
+
+    /// The time of the last such refusal.
+    pub fn refused_at(&self) -> Option<Instant> {
+        *self.refused_at.lock()
     }
 
     /// Charges `value` until the result is dropped. All replies that refer to the same value share
