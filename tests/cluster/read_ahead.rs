@@ -106,16 +106,15 @@ const ROUNDS: usize = 600;
 /// argument of `test` tells whether the pipeline has been sent.
 #[cfg(target_os = "linux")]
 fn in_a_lasting_shortage(
-    request_deadline_ms: u64,
+    limits: &str,
     test: impl Fn(&Cluster, Connection, &(dyn Fn() -> bool + Sync)) + Sync,
 ) {
     use std::io::Write;
 
     let run = |driver: Driver| {
         let cluster = Cluster::prepare(1);
-        let memory = "client_memory_bytes = \"8MiB\"\nentry_memory_bytes = \"250MiB\"";
         let arrival = format!("request_arrival_ms = {}", PAUSE_MAX.as_millis());
-        cluster.limit(&format!("{memory}\n{arrival}\nrequest_deadline_ms = {request_deadline_ms}"));
+        cluster.limit(&format!("entry_memory_bytes = '250MiB'\n{arrival}\n{limits}"));
         cluster.init(1);
         cluster.serve_after(1, &format!("ulimit -d {}", 320 * 1024));
         cluster.wait_until_settled();
@@ -138,7 +137,8 @@ fn in_a_lasting_shortage(
 #[cfg(target_os = "linux")]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_is_refused() {
-    in_a_lasting_shortage(30_000, |cluster, mut client, is_sent| {
+    let limits = "client_memory_bytes = '8MiB'\nrequest_deadline_ms = 30000";
+    in_a_lasting_shortage(limits, |cluster, mut client, is_sent| {
         // This request waits for more than half of the 24 s after which it would be refused.
         let (start, mut waiting) = (std::time::Instant::now(), open(cluster, Protocol::Resp));
         let large = thread::spawn(move || {
@@ -151,11 +151,33 @@ fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_is_refused() {
             thread::sleep(PAUSE_MAX / 10);
         }
         assert!(!is_sent(), "the pipeline was ended, or there was memory for all of it");
-        for number in 1..=ROUNDS {
-            assert_eq!(client.line(), format!(":{number}"));
-            assert_eq!(client.line().len(), 100_001);
-        }
+        read_all_rounds(&mut client);
         assert_eq!(large.join().expect("the large request"), "+OK");
+    });
+}
+
+#[cfg(target_os = "linux")]
+fn read_all_rounds(client: &mut Connection) {
+    for number in 1..=ROUNDS {
+        assert_eq!(client.line(), format!(":{number}"));
+        assert_eq!(client.line().len(), 100_001);
+    }
+}
+
+/// If it could, it would take the memory that its own overdraft requires. Here it would also read
+/// ahead up to the limit, and be refused.
+#[test]
+#[cfg(target_os = "linux")]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn an_unfinished_pipeline_borrows_no_more_than_a_socket_would_hold() {
+    in_a_lasting_shortage("", |cluster, mut client, _| {
+        thread::sleep(PAUSE_MAX * 2);
+        let info = open(cluster, Protocol::Line).request("INFO");
+        let used = info.iter().find_map(|line| line.split_once("client_memory_used:"));
+        let used_bytes: usize = used.expect("the field").1.parse().expect("a number");
+        // The default budget is 32 MiB, of which a large connection may take 28.
+        assert!((28 * MIB..33 * MIB).contains(&used_bytes), "{used_bytes}");
+        read_all_rounds(&mut client);
     });
 }
 
@@ -163,7 +185,7 @@ fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_is_refused() {
 #[cfg(target_os = "linux")]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pipeline_that_keeps_others_from_memory_ends_with_an_error_and_loses_no_reply() {
-    in_a_lasting_shortage(5_000, |cluster, mut client, is_sent| {
+    in_a_lasting_shortage("client_memory_bytes = '8MiB'", |cluster, mut client, is_sent| {
         let large = Protocol::Resp.encode(&format!("ECHO {}", "y".repeat(3 * MIB / 2)));
         let replies = thread::scope(|scope| {
             // The first requests may be served before the pipeline has filled the budget.

@@ -45,7 +45,7 @@ const ESTIMATED_VALUE_BYTES_MAX: usize = 1024 * 1024;
 /// read ahead.
 const READ_AHEAD_REPLY_BYTES_MAX: usize = 1024 * 1024;
 
-/// A client that does not read is given more time whenever it has sent this much.
+/// A client that does not read is still sending if this much has arrived.
 const SENDING_BYTES_MIN: usize = 64 * 1024;
 
 /// After this time without progress, all that a connection holds only waits for its client.
@@ -85,6 +85,8 @@ pub struct MemoryUse {
     has_client_paused: bool,
     /// The socket has been full, and the output has not been empty since.
     is_client_behind: bool,
+    /// Bytes received while `is_client_behind`.
+    received_behind_bytes: usize,
     /// The last result of [`Connection::must_read_first`].
     is_held_back: bool,
 }
@@ -109,6 +111,7 @@ impl MemoryUse {
             stalled_since: None,
             has_client_paused: false,
             is_client_behind: false,
+            received_behind_bytes: 0,
             is_held_back: false,
         }
     }
@@ -120,6 +123,9 @@ impl MemoryUse {
     pub(super) fn count_received(&mut self, bytes: usize) {
         self.transferred_bytes = self.transferred_bytes.saturating_add(bytes);
         self.received_bytes = self.received_bytes.saturating_add(bytes);
+        if self.is_client_behind {
+            self.received_behind_bytes = self.received_behind_bytes.saturating_add(bytes);
+        }
     }
 
     pub(super) fn count_sent(&mut self, bytes: usize) {
@@ -392,7 +398,9 @@ impl Connection {
 
     fn report_held(&mut self) {
         self.memory.account.hold(self.held_bytes(), self.replies.shared_bytes());
-        self.memory.is_client_behind &= self.replies.unsent_bytes() > 0;
+        if self.replies.unsent_bytes() == 0 {
+            (self.memory.is_client_behind, self.memory.received_behind_bytes) = (false, 0);
+        }
         self.memory.has_client_paused &= self.memory.transferred_bytes < PROGRESS_BYTES_MAX;
         self.memory.account.wait_for_client(
             self.slow_bytes(),
@@ -412,7 +420,13 @@ impl Connection {
         if self.memory.has_client_paused && budget.lends_freely() {
             self.total_bytes()
         } else if self.memory.is_client_behind {
-            (output.held_bytes() + output.shared_bytes()).min(budget.slow_reply_bytes_max())
+            // A client that is still sending may need the overdraft before it reads. If its replies
+            // could borrow freely, they would take the memory that the overdraft requires.
+            let bytes_max = match self.memory.received_behind_bytes >= SENDING_BYTES_MIN {
+                true => budget.sockets.shortfall_bytes(),
+                false => budget.slow_reply_bytes_max(),
+            };
+            (output.held_bytes() + output.shared_bytes()).min(bytes_max)
         } else {
             0
         }

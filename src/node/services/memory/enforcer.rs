@@ -8,6 +8,7 @@ use std::mem;
 use std::time::{Duration, Instant};
 
 use super::budget::{Account, ClientBudget};
+use super::policy::borrowing::needed_for_overdraft;
 use super::policy::eviction::{STALL_TIMEOUT, Stall};
 use super::pressure::POLL_INTERVAL;
 use crate::config::memory::Pool;
@@ -84,10 +85,11 @@ impl Enforcer {
     }
 }
 
-/// The overdraft comes out of the memory that is kept free for an entry.
 fn may_overdraw(node: &Node) -> bool {
-    let gauge = &node.memory.gauge;
-    node.memory.budget.waiting() == 0 || gauge.admits_large(gauge.plan.bytes(Pool::Entry))
+    let (budget, gauge) = (&node.memory.budget, &node.memory.gauge);
+    let (entry_bytes, slow_bytes) = (gauge.plan.bytes(Pool::Entry), budget.load().slow_bytes);
+    budget.waiting() == 0
+        || gauge.admits_large(needed_for_overdraft(entry_bytes, slow_bytes as u64))
 }
 
 /// Without the overdraft, clients that send their whole pipeline before they read can wait for each

@@ -53,3 +53,10 @@ pub fn borrowed_bytes(slow_bytes: usize, allowed_bytes: usize, limit_bytes: usiz
     let copies_bytes = allowed_bytes.saturating_sub(slow_bytes) / 2;
     slow_bytes.min((allowed_bytes - copies_bytes).saturating_sub(limit_bytes))
 }
+
+/// What must be free before a connection gets the overdraft, which comes out of the memory for an
+/// entry. Unfinished pipelines may have borrowed some of that for their first replies, and can give
+/// it back only after an overdraft. So up to a quarter counts as free.
+pub fn needed_for_overdraft(entry_bytes: u64, slow_bytes: u64) -> u64 {
+    entry_bytes - slow_bytes.min(entry_bytes / 4)
+}

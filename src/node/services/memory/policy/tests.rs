@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use super::borrowing::{Borrowing, borrowed_bytes};
+use super::borrowing::{Borrowing, borrowed_bytes, needed_for_overdraft};
 use super::eviction::{ClientLoad, Stall};
 use super::fragmentation::{Fragmentation, least_gain_bytes};
 use super::pacing::Headroom;
@@ -177,6 +177,20 @@ fn a_snapshot_is_loaded_beside_the_old_state_only_if_an_entry_fits_too() {
         let bytes = file_mib * MIB;
         let fits = (memory.may_fit_beside(bytes, keys), memory.surely_fits_beside(bytes));
         assert_eq!(fits, expected, "{case}");
+    }
+}
+
+#[test]
+fn pipelines_do_not_lose_the_overdraft_by_what_they_have_borrowed() {
+    for (case, used_mib, slow_mib, expected) in [
+        ("the memory of an entry is free", 176, 0, true),
+        ("something else has taken a part of it", 180, 0, false),
+        ("the first replies of a pipeline have", 180, 4, true),
+        ("those of four pipelines", 192, 16, true),
+        ("paused readers have taken most of it", 220, 100, false),
+    ] {
+        let needed_bytes = needed_for_overdraft(64 * MIB, slow_mib * MIB);
+        assert_eq!(used(used_mib).free_bytes() >= needed_bytes, expected, "{case}");
     }
 }
 
