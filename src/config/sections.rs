@@ -89,6 +89,9 @@ pub struct LimitsSection {
     /// Memory for the requests, transactions and replies of all connections together, in bytes.
     /// 0 means an eighth of all memory, up to a default.
     pub client_memory_bytes: usize,
+    /// Whether a pipeline that waits for that memory is ended when other requests lack it too. Its
+    /// client may only have paused, so this is off by default.
+    pub end_stuck_pipelines: bool,
     /// Nominal time that one log entry may take, in milliseconds. The lowest among the members
     /// applies. The default is two fifths of `request_deadline_ms`, between 1 and 10 s.
     pub entry_time_ms: u32,
@@ -197,6 +200,7 @@ impl Default for LimitsSection {
             feed_history_bytes: limits::CHANGE_BUFFER_BYTES_MAX,
             store_bytes: 0,
             client_memory_bytes: 0,
+            end_stuck_pipelines: false,
             entry_time_ms: limits::default_entry_time_ms(limits::REQUEST_DEADLINE_MS),
             entry_memory_bytes: 0,
         }

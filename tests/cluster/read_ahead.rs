@@ -137,7 +137,8 @@ fn in_a_lasting_shortage(
 #[cfg(target_os = "linux")]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_is_refused() {
-    let limits = "client_memory_bytes = '8MiB'\nrequest_deadline_ms = 30000";
+    let limits =
+        "client_memory_bytes = '8MiB'\nend_stuck_pipelines = true\nrequest_deadline_ms = 30000";
     in_a_lasting_shortage(limits, |cluster, mut client, is_sent| {
         // This request waits for more than half of the 24 s after which it would be refused.
         let (start, mut waiting) = (std::time::Instant::now(), open(cluster, Protocol::Resp));
@@ -153,6 +154,23 @@ fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_is_refused() {
         assert!(!is_sent(), "the pipeline was ended, or there was memory for all of it");
         read_all_rounds(&mut client);
         assert_eq!(large.join().expect("the large request"), "+OK");
+    });
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn by_default_a_paused_reader_keeps_its_pipeline_although_another_request_is_refused() {
+    in_a_lasting_shortage("client_memory_bytes = '8MiB'", |cluster, mut client, is_sent| {
+        thread::sleep(PAUSE_MAX * 2);
+        let large = format!("ECHO {}", "y".repeat(MIB * 3 / 2));
+        let mut other = open(cluster, Protocol::Resp);
+        other.send(&Protocol::Resp.encode(&large));
+        let reply = other.reply().join(" ");
+        assert!(reply.starts_with("-TRYAGAIN"), "{reply:.99}");
+        thread::sleep(PAUSE_MAX / 2);
+        assert!(!is_sent(), "the pipeline was ended");
+        read_all_rounds(&mut client);
     });
 }
 
@@ -185,29 +203,32 @@ fn an_unfinished_pipeline_borrows_no_more_than_a_socket_would_hold() {
 #[cfg(target_os = "linux")]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pipeline_that_keeps_others_from_memory_ends_with_an_error_and_loses_no_reply() {
-    in_a_lasting_shortage("client_memory_bytes = '8MiB'", |cluster, mut client, is_sent| {
-        let large = Protocol::Resp.encode(&format!("ECHO {}", "y".repeat(3 * MIB / 2)));
-        let replies = thread::scope(|scope| {
-            // The first requests may be served before the pipeline has filled the budget.
-            scope.spawn(|| {
-                wait_for("a large request is served after the pipeline", TIMEOUT, || {
-                    let mut bystander = open(cluster, Protocol::Resp);
-                    bystander.try_send(&large).ok()?;
-                    bystander
-                        .try_reply()
-                        .ok()
-                        .filter(|reply| reply[0].starts_with("+y") && is_sent())
-                })
+    in_a_lasting_shortage(
+        "client_memory_bytes = '8MiB'\nend_stuck_pipelines = true",
+        |cluster, mut client, is_sent| {
+            let large = Protocol::Resp.encode(&format!("ECHO {}", "y".repeat(3 * MIB / 2)));
+            let replies = thread::scope(|scope| {
+                // The first requests may be served before the pipeline has filled the budget.
+                scope.spawn(|| {
+                    wait_for("a large request is served after the pipeline", TIMEOUT, || {
+                        let mut bystander = open(cluster, Protocol::Resp);
+                        bystander.try_send(&large).ok()?;
+                        bystander
+                            .try_reply()
+                            .ok()
+                            .filter(|reply| reply[0].starts_with("+y") && is_sent())
+                    })
+                });
+                wait_for("the server discards the rest", TIMEOUT, || is_sent().then_some(()));
+                client.read_to_end()
             });
-            wait_for("the server discards the rest", TIMEOUT, || is_sent().then_some(()));
-            client.read_to_end()
-        });
-        let mut other = open(cluster, Protocol::Line);
-        let last = replies.lines().last().expect("a reply");
-        assert!(last.starts_with("-TRYAGAIN") && last.contains("pipeline"), "{last:.99}");
-        let executed = replies.lines().filter(|line| line.starts_with(':')).count();
-        assert_eq!(other.call("GET n"), format!("+{executed}"));
-    });
+            let mut other = open(cluster, Protocol::Line);
+            let last = replies.lines().last().expect("a reply");
+            assert!(last.starts_with("-TRYAGAIN") && last.contains("pipeline"), "{last:.99}");
+            let executed = replies.lines().filter(|line| line.starts_with(':')).count();
+            assert_eq!(other.call("GET n"), format!("+{executed}"));
+        },
+    );
 }
 
 fn assert_job_stays(other: &mut Connection) {

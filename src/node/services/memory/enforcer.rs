@@ -60,7 +60,7 @@ impl Enforcer {
         if budget.waiting() > 0 {
             node.memory.shares.report_full(Pool::Clients);
         }
-        if self.is_overdraft_out_of_reach(node) {
+        if node.config.limits.end_stuck_pipelines && self.is_overdraft_out_of_reach(node) {
             end_deadlock(node, now);
         }
         // One more sample wakes the connections that have waited for the others.

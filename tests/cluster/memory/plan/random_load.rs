@@ -102,7 +102,9 @@ fn run(seed: u64, cap_mib: usize, duration: Duration) {
 /// Seeds alternate between one polling thread and four, unless the environment has chosen.
 fn start_servers(seed: u64, cap_mib: usize, redelivery: &str) -> Servers {
     let threads = format!("client_threads = {}", [4, 1][seed as usize % 2]);
-    let mut sections = vec![("redis", redelivery), ("limits", LONG_DEADLINE)];
+    // The load has clients that never read and never time out.
+    let limits = format!("{LONG_DEADLINE}\nend_stuck_pipelines = true");
+    let mut sections = vec![("redis", redelivery), ("limits", &limits)];
     if fast_paths() && env::var_os("RAFT_TEST_CLIENT_THREADS").is_none() {
         println!("{threads}");
         sections.push(("tuning", &threads));
