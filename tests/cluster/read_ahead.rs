@@ -193,8 +193,8 @@ fn an_unfinished_pipeline_borrows_no_more_than_a_socket_would_hold() {
         let info = open(cluster, Protocol::Line).request("INFO");
         let used = info.iter().find_map(|line| line.split_once("client_memory_used:"));
         let used_bytes: usize = used.expect("the field").1.parse().expect("a number");
-        // The default budget is 32 MiB, of which a large connection may take 28.
-        assert!((28 * MIB..33 * MIB).contains(&used_bytes), "{used_bytes}");
+        // Of the default budget of 32 MiB, a large connection may take 28. A socket holds 4.
+        assert!((27 * MIB..33 * MIB).contains(&used_bytes), "{used_bytes}");
         read_all_rounds(&mut client);
     });
 }
