@@ -5,6 +5,7 @@
 //! have been executed.
 
 use std::mem;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use super::budget::{Account, ClientBudget};
@@ -51,7 +52,8 @@ impl Enforcer {
         if grant_reservations(node) {
             self.stuck_since = None;
         } else if now - *self.stuck_since.get_or_insert(now) > STALL_TIMEOUT {
-            budget.recall(node.memory.gauge.plan.bytes(Pool::Entry));
+            let memory = node.memory.gauge.measure();
+            budget.recall(memory.recalled_for_large(memory.plan.bytes(Pool::Entry)));
         }
         if self.sampled_at.is_some_and(|at| now - at < SAMPLE_INTERVAL) {
             return;
@@ -155,6 +157,9 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
         }
         stalled.extend(stall.filter(|it| !it.duration.is_zero()).map(|it| (client, it)));
     }
+    let evictable = stalled.iter().filter(|(_, stall)| stall.duration >= STALL_TIMEOUT);
+    let stalled_bytes = evictable.map(|(_, it)| it.slow_bytes.min(it.bytes - it.repeated_bytes));
+    node.memory.gauge.stalled_bytes.store(stalled_bytes.sum(), Relaxed);
     for (client, stall) in budget.load().candidates(stalled, timeout) {
         if budget.load().needs_memory_of(stall) && is_caused_by_client(&client, stall, now) {
             let cause = match stall.has_unread_replies {

@@ -34,6 +34,8 @@ pub struct Gauge {
     pub(super) client_bytes: AtomicUsize,
     pub(super) unallocated_bytes: AtomicUsize,
     pub(super) unread_bytes: AtomicUsize,
+    /// See [`Measured::stalled_bytes`]. It is as old as the last sample of the connections.
+    pub(super) stalled_bytes: AtomicUsize,
     /// The connections that have a slow read, and with it a view of the store.
     pub(super) slow_reads: AtomicUsize,
     /// The snapshots that are being written or loaded.
@@ -87,6 +89,7 @@ impl Gauge {
             has_garbage: self.has_garbage(),
             client_bytes: self.client_bytes.load(Relaxed) as u64,
             unread_bytes: self.unread_bytes.load(Relaxed) as u64,
+            stalled_bytes: self.stalled_bytes.load(Relaxed) as u64,
         }
     }
 

@@ -143,7 +143,7 @@ impl ClientBudget {
         let Some(bytes) = copies_bytes(self.limit_bytes, request_bytes) else { return true };
         let fits = self.gauge.admits_large(bytes);
         if !fits {
-            self.recall(bytes);
+            self.recall(self.gauge.measure().recalled_for_large(bytes));
         }
         fits
     }

@@ -44,6 +44,8 @@ pub struct Measured<'a> {
     /// What the connections hold or have reserved, and how much of it only clients can free.
     pub client_bytes: u64,
     pub unread_bytes: u64,
+    /// What clients may borrow that have stalled for long enough to be evicted.
+    pub stalled_bytes: u64,
 }
 
 /// What the applier is about to execute, and what has grown beside it.
@@ -115,7 +117,21 @@ impl Measured<'_> {
     /// What must be free before a large request takes `bytes`. A snapshot that is being written may
     /// need as much again at any moment, to copy a long value.
     pub fn needed_for_large(&self, bytes: u64) -> u64 {
-        if self.has_snapshot { 2 * bytes } else { bytes }
+        self.margin_for_large() + if self.has_snapshot { 2 * bytes } else { bytes }
+    }
+
+    /// A large request may use the memory for an entry, although a script may need that too. Both
+    /// fit only if some more is free, so stalled clients may not keep it from them.
+    fn margin_for_large(&self) -> u64 {
+        let share_bytes = self.share(Pool::Clients);
+        let have_borrowed = self.client_bytes > share_bytes && self.stalled_bytes > share_bytes / 2;
+        if have_borrowed { self.share(Pool::Entry) } else { 0 }
+    }
+
+    /// What slow clients must leave free for a large request that waits for `bytes`. The margin
+    /// counts twice, because a small excess evicts nobody.
+    pub fn recalled_for_large(&self, bytes: u64) -> u64 {
+        bytes + 2 * self.margin_for_large()
     }
 
     /// Whether work is in progress whose end will free memory.

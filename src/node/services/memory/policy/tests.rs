@@ -27,11 +27,16 @@ fn used(mib: u64) -> Measured<'static> {
         has_garbage: false,
         client_bytes: 0,
         unread_bytes: 0,
+        stalled_bytes: 0,
     }
 }
 
 fn unread(used_mib: u64, mib: u64) -> Measured<'static> {
     Measured { client_bytes: mib * MIB, unread_bytes: mib * MIB, ..used(used_mib) }
+}
+
+fn stalled(used_mib: u64, mib: u64) -> Measured<'static> {
+    Measured { stalled_bytes: mib * MIB, ..unread(used_mib, mib) }
 }
 
 fn threads(used_mib: u64, mib: u64) -> Measured<'static> {
@@ -160,6 +165,10 @@ fn a_large_request_waits_for_the_memory_of_its_copies() {
         ("the longest value", used(180), 16, true),
         ("the longest value beside a full store", used(200), 16, false),
         ("a snapshot copies it too", snapshot(180), 16, false),
+        ("stalled readers leave nothing for a script", stalled(180, 50), 16, false),
+        ("they leave enough for both", stalled(120, 50), 16, true),
+        ("they are within the share", stalled(180, 30), 16, true),
+        ("readers that make progress cannot be evicted", unread(180, 50), 16, true),
     ] {
         let needed = copies_bytes(32 << 20, mib << 20).map_or(0, |it| memory.needed_for_large(it));
         assert_eq!(needed <= memory.free_bytes(), expected, "{case}");
