@@ -44,7 +44,7 @@ pub struct Measured<'a> {
     /// What the connections hold or have reserved, and how much of it only clients can free.
     pub client_bytes: u64,
     pub unread_bytes: u64,
-    /// What clients may borrow that have stalled for long enough to be evicted.
+    /// The borrowable memory of the clients that have stalled for long enough to be evicted.
     pub stalled_bytes: u64,
 }
 
@@ -120,8 +120,9 @@ impl Measured<'_> {
         self.margin_for_large() + if self.has_snapshot { 2 * bytes } else { bytes }
     }
 
-    /// A large request may use the memory for an entry, although a script may need that too. Both
-    /// fit only if some more is free, so stalled clients may not keep it from them.
+    /// A large request and a script can run at once, and both count on the memory for an entry.
+    /// While stalled clients borrow, the request therefore needs that much in addition to its own.
+    /// If less is free, those clients are evicted first.
     fn margin_for_large(&self) -> u64 {
         let share_bytes = self.share(Pool::Clients);
         let have_borrowed = self.client_bytes > share_bytes && self.stalled_bytes > share_bytes / 2;
@@ -129,7 +130,7 @@ impl Measured<'_> {
     }
 
     /// What slow clients must leave free for a large request that waits for `bytes`. The margin
-    /// counts twice, because a small excess evicts nobody.
+    /// counts twice, because clients that borrow only a little too much are not evicted.
     pub fn recalled_for_large(&self, bytes: u64) -> u64 {
         bytes + 2 * self.margin_for_large()
     }
