@@ -235,6 +235,7 @@ run_released() {
     run_old_builds
     external redis/released.py
     external redis/released_loads.py
+    external redis/released_distant.py
 }
 
 memory_tests() { cluster_tests --nocapture --test-threads 1 "$@"; }

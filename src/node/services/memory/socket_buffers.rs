@@ -3,9 +3,9 @@
 //! For output, the connections divide a fixed amount equally. What a socket does not accept stays
 //! in the connection's output, where it is counted and where long values are shared.
 //!
-//! A limit on a receive buffer cannot be lifted again, and slows a distant client. So these buffers
-//! grow as the kernel likes, until together they have used up their amount. They are then kept at
-//! their size, because a buffer that shrinks drops the packets that are on their way.
+//! A limit on a receive buffer cannot be lifted again, and slows a distant client. So only a small
+//! server sets one, and only after the buffers together have outgrown their amount. They are then
+//! kept at their size, because a buffer that shrinks drops the packets that are on their way.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
@@ -22,7 +22,11 @@ use crate::transport::socket::{is_writable, limit_unsent_bytes};
 const OUTPUT_DIVISOR: u64 = 32;
 const INPUT_DIVISOR: u64 = 16;
 
-/// The receive buffer that a socket of Linux starts with.
+/// From this size, a server never limits a receive buffer. It is what a host of 512 MiB leaves to a
+/// process.
+const UNLIMITED_INPUT_MEMORY_BYTES: u64 = 448 << 20;
+
+/// The receive buffer that a socket of Linux starts with by default.
 const INITIAL_INPUT_BYTES: usize = 128 * 1024;
 
 /// Only a connection whose reads are this long makes its buffer grow.
@@ -88,7 +92,10 @@ fn input_bytes_max(node: &Node) -> usize {
 
 /// Charges the growth of the client's receive buffer. Call it after receiving much.
 pub fn limit_input(node: &Node, client: &Client) {
-    if client.socket.as_simulated().is_some() || client.is_input_size_fixed.load(Relaxed) {
+    if node.memory.gauge.plan.memory_bytes >= UNLIMITED_INPUT_MEMORY_BYTES
+        || client.socket.as_simulated().is_some()
+        || client.is_input_size_fixed.load(Relaxed)
+    {
         return;
     }
     let bytes = SockRef::from(client.socket.tcp()).recv_buffer_size().unwrap_or(0);
@@ -109,10 +116,11 @@ pub fn limit_input(node: &Node, client: &Client) {
 
 fn fix_input_size(node: &Node, client: &Client) {
     if !client.is_input_size_fixed.swap(true, Relaxed) {
-        let socket = SockRef::from(client.socket.tcp());
-        let bytes =
-            socket.recv_buffer_size().unwrap_or(0).max(node.memory.budget.sockets.part_bytes());
-        let _unless_closed = socket.set_recv_buffer_size(bytes / 2); // Linux doubles it
+        // Not the present size, which is not charged if the host's default is large.
+        let charged_bytes = INITIAL_INPUT_BYTES + client.input_growth_bytes.load(Relaxed);
+        let bytes = charged_bytes.max(node.memory.budget.sockets.part_bytes());
+        // Linux doubles the value.
+        let _unless_closed = SockRef::from(client.socket.tcp()).set_recv_buffer_size(bytes / 2);
     }
 }
 
