@@ -67,7 +67,7 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     let peers = PeerPort::start(peers, peer_tls(config, credentials), descriptors.peer_handshakes)?;
     let http = http::start(config, addresses[0], credentials, descriptors, progress.clone())?;
     let (faults, clients) = faults::start(config, clients, &peers, &mut progress, &sighups)?;
-    let clients = ClientPort::start(clients, config, credentials, descriptors, progress.clone())?;
+    let clients = ClientPort::start(clients, config, &inputs, descriptors, progress.clone())?;
 
     let recover =
         |config: &_, directory: &DataDirectory| recovery::recover(config, directory, &progress);

@@ -6,8 +6,8 @@ use std::fs;
 use std::net::TcpListener;
 
 use crate::support::{
-    Cluster, Connection, LEADER_TIMEOUT, Protocol, REPLY_TIMEOUT, copy_dir, finish, says, text,
-    tool, wait_for,
+    Cluster, Connection, LEADER_TIMEOUT, PASSWORD, Protocol, REPLY_TIMEOUT, copy_dir, finish, says,
+    text, tool, wait_for,
 };
 
 /// During a slow recovery a request is refused, so that its client can try another server. A client
@@ -209,6 +209,23 @@ fn a_recovering_server_gives_auth_no_error_and_still_tells_the_tools_why_it_wait
     assert_eq!(client.read_to_end(), "");
     let status = finish(tool(&["status", &cluster.address(1)]).env("RAFT_PASSWORD", "secret"));
     assert!(text(&status).contains("LOADING"), "{}", text(&status));
+}
+
+#[test]
+fn a_recovering_server_accepts_the_configured_password_but_grants_nothing() {
+    let cluster = Cluster::prepare_open(1);
+    cluster.enable_password("");
+    cluster.init(1);
+    let segment = cluster.block_recovery(1);
+    cluster.serve(1);
+    let connect = || Connection::try_open(&cluster.address(1), Protocol::Line, REPLY_TIMEOUT).ok();
+    let mut client = wait_for("the server listens", LEADER_TIMEOUT, connect);
+    assert_eq!(client.call(&format!("AUTH {PASSWORD}")), "+OK");
+    assert!(connect().expect("it listens").call("AUTH wrong").starts_with("-LOADING"));
+    let status = finish(tool(&["status", &cluster.address(1)]).env("RAFT_PASSWORD", PASSWORD));
+    assert_eq!(status.status.code(), Some(10), "{}", text(&status));
+    drop(fs::OpenOptions::new().write(true).open(&segment).expect("open the pipe"));
+    assert_eq!(client.read_to_end(), "");
 }
 
 #[test]

@@ -1,68 +1,142 @@
 //! What a client gets if it sends requests during a long start.
 //!
-//! Most requests get `LOADING`. But Redis answers the requests that set up a connection even while
-//! it loads, so libraries take an error to those for a lasting one: ioredis then fails all its
-//! queued commands and subscriptions. A closed connection only makes them try again. AUTH cannot be
-//! answered, because the users are part of the state that is being loaded.
+//! As in a Redis that is loading its data, the requests that set up a connection are answered, and
+//! the others get `LOADING`. Libraries take an error during the set-up for a lasting one: ioredis
+//! then fails all its queued commands. So a set-up request that cannot be answered yet ends the
+//! connection instead, and the library tries again.
+//!
+//! An [`EarlySession`] is connected to nothing, so no request of its client can have an effect.
+
+use std::sync::Arc;
+
+use subtle::ConstantTimeEq;
 
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::is;
-use crate::protocol::Limits;
-use crate::protocol::wire::Parser;
-use crate::protocol::wire::parser::DecodedKind;
+use crate::kv::reply::Reply;
+use crate::kv::users::DEFAULT_USER;
+use crate::node::ext::scripts::cache::Scripts;
+use crate::node::services::auth::passwords::Digest;
+use crate::protocol::acl::Rights;
+use crate::protocol::session::Step;
+use crate::protocol::types::request::{ClientRequest, ServerCommand};
+use crate::protocol::{Introspection, Limits, Protocol, REDIS_VERSION, Session};
 
-const SET_UP_COMMANDS: [&str; 5] = ["AUTH", "HELLO", "SELECT", "CLIENT", "INFO"];
+const SET_UP_COMMANDS: [&str; 7] =
+    ["HELLO", "AUTH", "SELECT", "CLIENT", "READONLY", "INFO", "QUIT"];
+
+/// Libraries renew their subscriptions as part of the set-up, and drop those that get an error.
+/// After an error to SENTINEL, Predis and redis-rb would not ask the next sentinel.
+const NEVER_REFUSED_COMMANDS: [&str; 4] = ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "SENTINEL"];
+
+/// The sections of INFO that have the field `loading`.
+const LOADING_SECTIONS: [&str; 4] = ["persistence", "default", "all", "everything"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Treatment {
-    /// It gets `LOADING`, and is disconnected.
-    Refuse,
-    /// It is disconnected without a reply.
-    Disconnect,
-    /// It is disconnected without a reply, but only after a while. A library that pipelines its
-    /// set-up gives up after some attempts, so each should last.
-    Delay,
-    /// Each of this many INFO requests gets `loading:1`, and the connection stays for a while.
-    Inform(usize),
+pub enum Outcome {
+    /// Every request has been answered.
+    Answered,
+    /// A request has got `LOADING`.
+    Refused,
+    /// A login that cannot be checked yet has no reply, and more requests follow it. A library that
+    /// pipelines its set-up gives up after some attempts, so the connection should not end at once.
+    Stalled,
+    /// Nothing more is answered, and the connection must end.
+    Ended,
 }
 
-impl Treatment {
-    pub fn of(input: &[u8], is_sentinel_port: bool) -> Treatment {
-        if !input.starts_with(b"*") {
-            return Treatment::Refuse;
-        }
-        let mut parser = Parser::new(Limits::default());
-        parser.push(input);
-        let (mut requests, mut is_complete): (Vec<Vec<Bytes>>, _) = (Vec::new(), true);
-        while is_complete && let Some(decoded) = parser.decode_next() {
-            match decoded.what {
-                DecodedKind::Arguments(words) => requests.push(words),
-                _ => is_complete = false,
+pub struct EarlySession {
+    session: Session,
+    /// From `[auth] password_file`. All other passwords are in the state that is being loaded.
+    password: Option<Digest>,
+    is_sentinel_port: bool,
+}
+
+impl EarlySession {
+    pub fn new(password: Option<Digest>, is_sentinel_port: bool) -> EarlySession {
+        let scripts = Arc::new(Scripts::default());
+        let mut session = Session::new(0, String::new(), Limits::default(), scripts);
+        session.set_cluster_version(ClusterVersion::LATEST);
+        session.set_default_rights(None); // otherwise it would accept any password
+        EarlySession { session, password, is_sentinel_port }
+    }
+
+    /// Appends the replies to all complete requests to `output`. `loading` is the error.
+    pub fn answer(&mut self, input: &[u8], loading: &Reply, output: &mut Vec<u8>) -> Outcome {
+        self.session.push(input);
+        let (mut outcome, mut words) = (Outcome::Answered, Vec::new());
+        while let Some(request) = self.session.next_request(|it| words = it.to_vec()) {
+            let words = std::mem::take(&mut words);
+            let is_any_of = |names: &[&str]| words.first().is_some_and(|it| is_one_of(it, names));
+            let is_redis_client = self.session.is_redis_client();
+            if is_redis_client && (self.is_sentinel_port || is_any_of(&NEVER_REFUSED_COMMANDS)) {
+                return Outcome::Ended;
+            }
+            let is_set_up = is_any_of(&SET_UP_COMMANDS) && !self.is_sentinel_port;
+            let reply = match request.step {
+                Step::Execute(ClientRequest::Authenticate { user, password }) if is_set_up => {
+                    if *user == *DEFAULT_USER && self.is_configured(password.as_bytes()) {
+                        let (reply, protocol) =
+                            self.session.complete_login(Some(Rights::initial()));
+                        protocol.encode_into(&reply, output);
+                        continue;
+                    } else if is_redis_client && self.session.has_partial_request() {
+                        return Outcome::Stalled;
+                    }
+                    // The tools log in with three words, and their exit code depends on the error.
+                    if is_redis_client && words.len() != 3 {
+                        return Outcome::Ended;
+                    }
+                    None
+                }
+                step => self.set_up_reply(step).filter(|_| is_set_up),
+            };
+            match reply {
+                Some(reply) => request.protocol.encode_into(&reply, output),
+                None => {
+                    Protocol::FALLBACK.encode_into(loading, output);
+                    outcome = Outcome::Refused;
+                }
+            }
+            if self.session.is_closed() || self.is_sentinel_port {
+                return Outcome::Ended;
             }
         }
-        is_complete &= !requests.is_empty() && !parser.has_partial_request();
-        let are_all = |names: &[&str]| {
-            let is_named = |words: &Vec<Bytes>| names.iter().any(|name| is(&words[0], name));
-            is_complete && requests.iter().all(is_named)
-        };
-        // Predis and redis-rb would raise an error instead of asking the next sentinel.
-        let looks_for_master =
-            requests.iter().flatten().any(|it| is(it, "GET-MASTER-ADDR-BY-NAME"));
-        match requests.len() {
-            _ if is_sentinel_port || looks_for_master => Treatment::Disconnect,
-            count if are_all(&["INFO"]) => Treatment::Inform(count),
-            2.. if are_all(&SET_UP_COMMANDS) => Treatment::Delay,
-            // The tools of this project log in like this, and their exit code depends on the error.
-            1 if are_all(&["AUTH"]) && requests[0].len() == 3 => Treatment::Refuse,
-            1.. if is(&requests[0][0], "AUTH") => Treatment::Disconnect,
-            _ => Treatment::Refuse,
+        outcome
+    }
+
+    fn is_configured(&self, password: &[u8]) -> bool {
+        self.password.is_some_and(|configured| configured.0.ct_eq(&Digest::of(password).0).into())
+    }
+
+    /// `None` if the true reply is not known yet.
+    fn set_up_reply(&self, step: Step) -> Option<Reply> {
+        use ClientRequest::{Quit, Select, Server};
+        match step {
+            // MULTI has got an error, so nothing is really queued.
+            _ if self.session.is_in_transaction() => None,
+            Step::Reply(reply) => Some(reply),
+            Step::Execute(Quit | Select(_) | Server(ServerCommand::Track(_))) => Some(Reply::Ok),
+            Step::Execute(Server(ServerCommand::Introspect(Introspection::Info { sections }))) => {
+                let version = format!("redis_version:{REDIS_VERSION}");
+                let lines = ["# Server", &version, "", "# Persistence", "loading:1"];
+                let is_known = sections.iter().all(|it| is_one_of(it, &LOADING_SECTIONS));
+                is_known.then(|| Reply::Info(lines.map(String::from).into()))
+            }
+            _ => None,
         }
     }
 }
 
+fn is_one_of(word: &Bytes, names: &[&str]) -> bool {
+    names.iter().any(|name| is(word, name))
+}
+
 #[cfg(test)]
 mod tests {
-    use super::Treatment::{self, Delay, Disconnect, Inform, Refuse};
+    use super::Outcome::{Answered, Ended, Refused, Stalled};
+    use super::*;
 
     fn resp(requests: &str) -> String {
         let word = |word: &str| format!("${}\r\n{word}\r\n", word.len());
@@ -73,28 +147,59 @@ mod tests {
         requests.split("; ").map(request).collect()
     }
 
+    fn answer(session: &mut EarlySession, input: &str) -> (String, Outcome) {
+        let mut output = Vec::new();
+        let outcome = session.answer(input.as_bytes(), &Reply::error("LOADING"), &mut output);
+        (String::from_utf8(output).expect("text").replace("\r\n", " "), outcome)
+    }
+
+    fn with_password() -> EarlySession {
+        EarlySession::new(Some(Digest::of(b"secret")), false)
+    }
+
     #[test]
-    fn the_set_up_of_a_redis_connection_gets_no_error() {
+    fn the_set_up_is_answered_and_other_requests_get_loading() {
         let table = [
-            (resp("GET a"), Refuse),
-            (resp("info"), Inform(1)),
-            (resp("INFO; INFO persistence"), Inform(2)),
-            (resp("INFO; GET a"), Refuse),
-            (resp("INFO") + "*1\r\n", Refuse),
-            (resp("auth secret"), Disconnect),
-            (resp("AUTH ana secret"), Refuse),
-            (resp("AUTH ana secret; INFO"), Delay),
-            (resp("AUTH ana secret; SUBSCRIBE news"), Disconnect),
-            (resp("auth secret; select 1; info"), Delay),
-            (resp("client SETINFO LIB-NAME ioredis; client SETINFO LIB-VER 5"), Delay),
-            (resp("CLIENT SETNAME worker"), Refuse),
-            (resp("sentinel get-master-addr-by-name mymaster"), Disconnect),
-            ("INFO\r\n".to_owned(), Refuse),
-            ("*x\r\n".to_owned(), Refuse),
+            (resp("GET a; PING"), "-LOADING -LOADING ", Refused),
+            (resp("auth secret; select 1; client setinfo lib-name x"), "+OK +OK +OK ", Answered),
+            (resp("AUTH default secret; SET a 1; SELECT 2"), "+OK -LOADING +OK ", Refused),
+            (resp("CLIENT TRACKING ON; CLIENT LIST"), "+OK -LOADING ", Refused),
+            (resp("INFO replication; INFO persistence server"), "-LOADING -LOADING ", Refused),
+            (resp("MULTI; SELECT 1; EXEC"), "-LOADING -LOADING -LOADING ", Refused),
+            (resp("CLIENT SETNAME a; SUBSCRIBE news; GET a"), "+OK ", Ended),
+            (resp("sentinel get-master-addr-by-name mymaster"), "", Ended),
+            (resp("QUIT; GET a"), "+OK ", Ended),
+            ("SUBSCRIBE news\n".to_owned(), "-LOADING ", Refused),
+            ("*x\r\n".to_owned(), "-LOADING ", Ended),
         ];
-        for (input, expected) in table {
-            assert_eq!(Treatment::of(input.as_bytes(), false), expected, "{input:?}");
+        for (input, output, outcome) in table {
+            assert_eq!(answer(&mut with_password(), &input), (output.into(), outcome), "{input:?}");
         }
-        assert_eq!(Treatment::of(resp("INFO").as_bytes(), true), Disconnect);
+        let (output, _) = answer(&mut with_password(), &resp("HELLO 3 AUTH default secret; INFO"));
+        assert!(output.starts_with("%7 ") && output.contains("loading:1"), "{output}");
+    }
+
+    #[test]
+    fn a_password_that_cannot_be_checked_is_neither_accepted_nor_called_wrong() {
+        let table = [
+            (resp("AUTH other"), "", Ended),
+            (resp("HELLO 3 AUTH default other"), "", Ended),
+            (resp("AUTH default other"), "-LOADING ", Refused),
+            (resp("AUTH ana secret"), "-LOADING ", Refused),
+            (resp("AUTH ana secret; INFO"), "", Stalled),
+            ("AUTH other\n".to_owned(), "-LOADING ", Refused),
+        ];
+        for (input, output, outcome) in table {
+            for mut session in [with_password(), EarlySession::new(None, false)] {
+                assert_eq!(answer(&mut session, &input), (output.into(), outcome), "{input:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_sentinel_port_answers_no_redis_client() {
+        let answer = |input: &str| answer(&mut EarlySession::new(None, true), input);
+        assert_eq!(answer(&resp("HELLO 3")), (String::new(), Ended));
+        assert_eq!(answer("HELLO 3\n"), ("-LOADING ".into(), Ended));
     }
 }

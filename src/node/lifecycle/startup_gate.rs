@@ -1,9 +1,8 @@
 //! Holds the clients that connect while the server is still recovering.
 //!
 //! Most starts take less than a second, and such a client is admitted afterwards without noticing.
-//! During a longer start, a client that has sent a request is usually disconnected, so that it can
-//! try another server (`early_requests.rs`). Nothing has been read from the others, so they can
-//! stay.
+//! During a longer start, a client that sends a request is answered here (`early_requests.rs`), and
+//! is disconnected when the start ends. Nothing has been read from the others, so they can stay.
 
 use std::io::ErrorKind;
 use std::mem;
@@ -12,31 +11,32 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-use super::early_requests::Treatment;
+use super::early_requests::{EarlySession, Outcome};
 use super::progress::Progress;
 use crate::kv::reply::{Refused, Reply};
 use crate::node::client::ClientSocket;
+use crate::node::services::auth::passwords::Digest;
 use crate::protocol::Protocol;
 
 /// No client is refused during this first part of a start.
 const GRACE: Duration = Duration::from_secs(1);
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long a refused client has to read its error.
+/// How long a connection lasts after its first request, after a login that cannot be answered, and
+/// after `LOADING`. Behind a proxy, only a new connection can reach another server.
+const ANSWERED_TIMEOUT: Duration = Duration::from_secs(10);
+const STALLED_TIMEOUT: Duration = Duration::from_secs(3);
+const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a disconnected client has to read its replies.
 const LINGER: Duration = Duration::from_secs(1);
-
-/// How long a client is kept that is setting up its connection. By default, ioredis gives up after
-/// 20 attempts. But behind a proxy, only a new attempt can reach another server.
-const DELAY: Duration = Duration::from_secs(3);
-
-const INFO_REPLY: &[u8] = b"$26\r\n# Persistence\r\nloading:1\r\n\r\n";
 
 /// Each waiting client takes a descriptor. Further ones wait in the listen backlog.
 const WAITING_MAX: usize = 512;
 
-/// How much of a refused client's input is kept, to see what it asks for.
-const EXAMINED_BYTES: usize = 4096;
+/// A client that sends more gets one last `LOADING`, and is disconnected.
+const INPUT_BYTES_MAX: usize = 16 * 1024;
 
 /// Begins to serve a connection.
 pub type Admit = Box<dyn Fn(ClientSocket, SocketAddr) + Send>;
@@ -44,6 +44,7 @@ pub type Admit = Box<dyn Fn(ClientSocket, SocketAddr) + Send>;
 /// The clients that wait for the start to finish.
 pub struct StartupGate {
     progress: Progress,
+    password: Option<Digest>,
     state: Mutex<State>,
     /// Signalled when the gate opens or a waiting client leaves.
     changed: Condvar,
@@ -59,15 +60,28 @@ struct State {
 struct Waiting {
     socket: ClientSocket,
     address: SocketAddr,
-    /// Set once a request has been read and not answered, so that the client cannot be admitted.
-    drop_at: Option<Instant>,
-    /// When its first request was read.
-    first_request_at: Option<Instant>,
+    phase: Phase,
+    received_bytes: usize,
+}
+
+enum Phase {
+    /// Nothing has been read, so the client can be admitted.
+    Silent,
+    Answering {
+        session: Box<EarlySession>,
+        until: Instant,
+    },
+    /// Its input is discarded. Unread input would make the system reset the connection, which can
+    /// destroy the replies.
+    Discarding {
+        until: Instant,
+    },
 }
 
 impl StartupGate {
-    pub fn new(progress: Progress) -> StartupGate {
-        StartupGate { progress, state: Mutex::default(), changed: Condvar::new() }
+    /// `password` is the one that `[auth] password_file` holds.
+    pub fn new(progress: Progress, password: Option<Digest>) -> StartupGate {
+        StartupGate { progress, password, state: Mutex::default(), changed: Condvar::new() }
     }
 
     /// Blocks while too many clients wait.
@@ -87,29 +101,29 @@ impl StartupGate {
         let mut state = self.state.lock();
         match &state.admit {
             Some(admit) => admit(socket, address),
-            None => state.waiting.push(Waiting {
-                socket,
-                address,
-                drop_at: None,
-                first_request_at: None,
-            }),
+            None => {
+                let phase = Phase::Silent;
+                state.waiting.push(Waiting { socket, address, phase, received_bytes: 0 });
+            }
         }
     }
 
-    /// Admits the waiting clients, and all later ones.
+    /// Admits the silent clients and all later ones, and disconnects the others.
     pub fn open(&self, admit: Admit) {
         let mut state = self.state.lock();
-        for client in mem::take(&mut state.waiting) {
-            if client.drop_at.is_none() {
-                admit(client.socket, client.address);
+        for mut client in mem::take(&mut state.waiting) {
+            match client.phase {
+                Phase::Silent => admit(client.socket, client.address),
+                // A request that has arrived gets an error, and not an unknown outcome.
+                _ => _ = self.check_client(&mut client, Instant::now(), Duration::ZERO),
             }
         }
         state.admit = Some(admit);
         self.changed.notify_all();
     }
 
-    /// The body of a thread that answers `LOADING` until the gate opens.
-    pub fn refuse_requests(&self) {
+    /// The body of a thread that answers the waiting clients until the gate opens.
+    pub fn answer_requests(&self) {
         let mut state = self.state.lock();
         while state.admit.is_none() {
             self.check(&mut state, Instant::now());
@@ -120,61 +134,67 @@ impl StartupGate {
     fn check(&self, state: &mut State, now: Instant) {
         if now - self.progress.started >= GRACE {
             // Clients that are kept must not leave others in the listen backlog.
-            let delay = if state.waiting.len() > WAITING_MAX / 2 { Duration::ZERO } else { DELAY };
-            state.waiting.retain_mut(|client| self.check_client(client, now, delay));
+            let is_crowded = state.waiting.len() > WAITING_MAX / 2;
+            let timeout = if is_crowded { REFUSED_TIMEOUT } else { ANSWERED_TIMEOUT };
+            state.waiting.retain_mut(|client| self.check_client(client, now, timeout));
             self.changed.notify_all();
         }
     }
 
-    /// Answers the client if it has sent a request. Returns whether to keep its socket.
-    fn check_client(&self, client: &mut Waiting, now: Instant, delay: Duration) -> bool {
-        // Unread input would make the system reset the connection and destroy the error.
-        let mut input = Vec::new();
-        let is_open = loop {
-            match client.socket.receive_nonblocking(&mut input, &mut [0; EXAMINED_BYTES]) {
-                Ok(1..) => input.truncate(EXAMINED_BYTES),
-                Ok(0) => break false,
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => break error.kind() == ErrorKind::WouldBlock,
-            }
+    /// Answers what the client has sent, and keeps it for at most `timeout` from now. Returns
+    /// whether to keep its socket.
+    fn check_client(&self, client: &mut Waiting, now: Instant, timeout: Duration) -> bool {
+        let (input, is_open) = client.receive();
+        if matches!(client.phase, Phase::Silent) && !input.is_empty() {
+            let session = Box::new(EarlySession::new(self.password, client.socket.is_sentinel));
+            client.phase = Phase::Answering { session, until: now + timeout };
+        }
+        let (session, until) = match &mut client.phase {
+            Phase::Silent => return is_open,
+            Phase::Discarding { until } => return is_open && now < *until,
+            Phase::Answering { session, until } => (session, until),
         };
-        match client.drop_at {
-            Some(drop_at) => is_open && now < drop_at,
-            None if !input.is_empty() => self.answer(client, &input, now, delay),
-            None => is_open,
+        let seconds = (now - self.progress.started).as_secs();
+        let loading = Reply::from(Refused::Loading { doing: self.progress.stage(), seconds });
+        let mut output = Vec::new();
+        let mut outcome = session.answer(&input, &loading, &mut output);
+        if client.received_bytes > INPUT_BYTES_MAX && outcome != Outcome::Ended {
+            Protocol::FALLBACK.encode_into(&loading, &mut output);
+            outcome = Outcome::Ended;
         }
-    }
-
-    /// Returns whether to keep the socket.
-    fn answer(&self, client: &mut Waiting, input: &[u8], now: Instant, delay: Duration) -> bool {
-        let (mut bytes, kept_until) =
-            (Vec::new(), *client.first_request_at.get_or_insert(now) + delay);
-        match Treatment::of(input, client.socket.is_sentinel) {
-            // A longer input may have lost requests.
-            Treatment::Inform(count) if input.len() < EXAMINED_BYTES => {
-                bytes = INFO_REPLY.repeat(count);
-                if now < kept_until {
-                    return client
-                        .socket
-                        .send_nonblocking(&bytes)
-                        .is_ok_and(|it| it == bytes.len());
-                }
-            }
-            Treatment::Delay => {
-                client.drop_at = Some(kept_until);
-                return true;
-            }
-            Treatment::Disconnect => {}
-            Treatment::Refuse | Treatment::Inform(_) => {
-                let seconds = (now - self.progress.started).as_secs();
-                let reply = Reply::from(Refused::Loading { doing: self.progress.stage(), seconds });
-                Protocol::FALLBACK.encode_into(&reply, &mut bytes);
-            }
+        let is_sent = output.is_empty()
+            || client.socket.send_nonblocking(&output).is_ok_and(|bytes| bytes == output.len());
+        let remaining = match outcome {
+            Outcome::Answered => timeout,
+            Outcome::Refused => REFUSED_TIMEOUT,
+            Outcome::Stalled => STALLED_TIMEOUT.min(timeout),
+            Outcome::Ended => Duration::ZERO,
+        };
+        *until = (now + remaining).min(*until);
+        if now >= *until || !is_sent {
+            client.socket.shut_down(Shutdown::Write);
+            client.phase = Phase::Discarding { until: now + LINGER };
+        } else if outcome == Outcome::Stalled {
+            client.phase = Phase::Discarding { until: *until };
         }
-        client.drop_at = Some(now + LINGER);
-        let is_open = bytes.is_empty() || client.socket.send_nonblocking(&bytes).is_ok();
-        client.socket.shut_down(Shutdown::Write);
         is_open
+    }
+}
+
+impl Waiting {
+    /// Empties the socket. Returns the input within [`INPUT_BYTES_MAX`], and whether more may come.
+    fn receive(&mut self) -> (Vec<u8>, bool) {
+        let (mut input, bytes_max) =
+            (Vec::new(), INPUT_BYTES_MAX.saturating_sub(self.received_bytes));
+        loop {
+            match self.socket.receive_nonblocking(&mut input, &mut [0; 4096]) {
+                Ok(0) => return (input, false),
+                Ok(bytes) => self.received_bytes += bytes,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => return (input, error.kind() == ErrorKind::WouldBlock),
+            }
+            input.truncate(bytes_max);
+        }
     }
 }
 
@@ -192,7 +212,7 @@ mod tests {
     fn gate(seconds: u64) -> (StartupGate, TcpListener) {
         let mut progress = Progress::new("reading");
         progress.started -= Duration::from_secs(seconds);
-        (StartupGate::new(progress), TcpListener::bind("127.0.0.1:0").expect("a free port"))
+        (StartupGate::new(progress, None), TcpListener::bind("127.0.0.1:0").expect("a free port"))
     }
 
     fn connect(gate: &StartupGate, listener: &TcpListener) -> TcpStream {
@@ -218,9 +238,9 @@ mod tests {
     fn a_slow_start_refuses_requests_and_keeps_silent_clients() {
         let (gate, listener) = gate(7);
         let (active, silent) = (connect(&gate, &listener), connect(&gate, &listener));
-        (&active).write_all(b"GET a\r\nGET b\r\n").expect("it is open");
+        (&active).write_all(b"GET a\r\n").expect("it is open");
         let (line, admitted) = thread::scope(|scope| {
-            scope.spawn(|| gate.refuse_requests());
+            scope.spawn(|| gate.answer_requests());
             (read_line(&active), open(&gate))
         });
         assert!(line.starts_with("-LOADING this server is starting, reading, 7 s"), "{line}");
@@ -231,48 +251,62 @@ mod tests {
         assert!(admitted.is_empty());
     }
 
-    #[test]
-    fn a_client_that_waits_for_the_end_of_loading_keeps_its_connection() {
-        let (gate, listener) = gate(7);
-        let client = connect(&gate, &listener);
-        (&client).write_all(b"*1\r\n$4\r\ninfo\r\n").expect("it is open");
-        let mut reply = [0; INFO_REPLY.len()];
-        let admitted = thread::scope(|scope| {
-            scope.spawn(|| gate.refuse_requests());
-            let _shown_below = (&client).read_exact(&mut reply);
-            open(&gate)
-        });
-        assert!(reply.ends_with(b"loading:1\r\n\r\n"), "{reply:?}");
-        assert_eq!(admitted.len(), 1);
+    /// Sends a request, and has the gate look at it at this time.
+    fn send(gate: &StartupGate, mut client: &TcpStream, request: &[u8], now: Instant) {
+        client.write_all(request).expect("it is open");
+        let mut state = gate.state.lock();
+        state.waiting[0].socket.tcp().peek(&mut [0; 1]).expect("the request arrives");
+        gate.check(&mut state, now);
+    }
+
+    fn read_to_end(mut socket: &TcpStream) -> String {
+        let mut text = String::new();
+        socket.set_read_timeout(Some(ANSWERED_TIMEOUT)).expect("a socket option");
+        socket.read_to_string(&mut text).expect("it was closed, and not reset");
+        text
     }
 
     #[test]
-    fn a_client_that_keeps_asking_is_disconnected_so_that_it_can_try_another_server() {
+    fn a_client_that_was_answered_is_never_admitted() {
         let (gate, listener) = gate(7);
-        let (client, start) = (connect(&gate, &listener), Instant::now());
-        for now in [start, start + DELAY] {
-            (&client).write_all(b"*1\r\n$4\r\ninfo\r\n").expect("it is open");
-            let mut state = gate.state.lock();
-            state.waiting[0].socket.tcp().peek(&mut [0; 1]).expect("the request arrives");
-            gate.check(&mut state, now);
-            assert_eq!(state.waiting[0].drop_at.is_some(), now > start);
+        let client = connect(&gate, &listener);
+        send(&gate, &client, b"SELECT 1\n", Instant::now());
+        (&client).write_all(b"GET a\n").expect("it is open");
+        gate.state.lock().waiting[0].socket.tcp().peek(&mut [0; 1]).expect("the request arrives");
+        assert!(open(&gate).is_empty());
+        assert!(read_to_end(&client).starts_with("+OK\n-LOADING"));
+    }
+
+    #[test]
+    fn a_client_is_disconnected_after_a_while_so_that_it_can_try_another_server() {
+        for (request, timeout) in [("INFO\n", ANSWERED_TIMEOUT), ("PING\n", REFUSED_TIMEOUT)] {
+            let (gate, listener) = gate(7);
+            let (client, start) = (connect(&gate, &listener), Instant::now());
+            for now in [start, start + timeout - CHECK_INTERVAL, start + timeout] {
+                send(&gate, &client, request.as_bytes(), now);
+            }
+            assert_eq!(read_to_end(&client).to_lowercase().matches("loading").count(), 3);
         }
-        let mut replies = Vec::new();
-        (&client).read_to_end(&mut replies).expect("it was not reset");
-        assert_eq!(replies, INFO_REPLY.repeat(2));
+    }
+
+    #[test]
+    fn a_long_request_gets_loading_without_being_kept() {
+        let (gate, listener) = gate(7);
+        let client = connect(&gate, &listener);
+        (&client).write_all(b"*2\r\n$4\r\nECHO\r\n$1000000\r\n").expect("it is open");
+        let text = thread::scope(|scope| {
+            scope.spawn(|| gate.answer_requests());
+            (&client).write_all(&[b'x'; 2 * INPUT_BYTES_MAX]).expect("it is open");
+            (read_to_end(&client), open(&gate)).0
+        });
+        assert!(text.starts_with("-LOADING") && text.lines().count() == 1, "{text}");
     }
 
     #[test]
     fn a_quick_start_refuses_nothing() {
         let (gate, listener) = gate(0);
         let client = connect(&gate, &listener);
-        (&client).write_all(b"PING\n").expect("it is open");
-        {
-            let mut state = gate.state.lock();
-            state.waiting[0].socket.tcp().peek(&mut [0; 1]).expect("the request arrives");
-            gate.check(&mut state, gate.progress.started + GRACE - Duration::from_millis(1));
-            assert_eq!(state.waiting[0].drop_at, None);
-        }
+        send(&gate, &client, b"PING\n", gate.progress.started + GRACE - Duration::from_millis(1));
         let admitted = open(&gate);
         assert_eq!(read_line(admitted.try_recv().expect("it was admitted").tcp()), "PING\n");
         let later = connect(&gate, &listener);
@@ -292,11 +326,11 @@ mod tests {
             state.waiting.len()
         };
         let now = Instant::now();
-        while remaining(now) > 1 || gate.state.lock().waiting[0].drop_at.is_none() {
+        while remaining(now) > 1 || gate.state.lock().waiting[0].received_bytes == 0 {
             assert!(now.elapsed() < Duration::from_secs(10), "one has left, one is refused");
         }
         (&client).write_all(b"PING\n").expect("the server still reads");
-        assert_eq!(remaining(now + LINGER / 2), 1);
-        assert_eq!(remaining(now + LINGER), 0);
+        assert_eq!(remaining(now + REFUSED_TIMEOUT), 1);
+        assert_eq!(remaining(now + REFUSED_TIMEOUT + LINGER), 0);
     }
 }

@@ -22,12 +22,13 @@ use crate::node::context::Node;
 use crate::node::error::ServeError;
 use crate::node::ext::tls::handshaker;
 use crate::node::lifecycle::descriptors::DescriptorLimits;
+use crate::node::lifecycle::inputs::Inputs;
 use crate::node::lifecycle::listen;
 use crate::node::lifecycle::progress::Progress;
 use crate::node::lifecycle::startup_gate::StartupGate;
+use crate::node::services::auth::passwords::Digest;
 use crate::node::spawner::spawn;
 use crate::transport::listener::{Listener, ListenerCloser};
-use crate::transport::tls::TlsCredentials;
 
 pub struct ClientPort {
     gate: StartupGate,
@@ -43,13 +44,15 @@ impl ClientPort {
     pub fn start(
         listener: Listener,
         config: &ServerConfig,
-        credentials: Option<&Arc<TlsCredentials>>,
+        inputs: &Inputs,
         descriptors: DescriptorLimits,
         progress: Progress,
     ) -> Result<Arc<ClientPort>, ServeError> {
         let sentinel = listen::bind_optional("sentinel", config.sentinel_listen.as_deref())?;
+        let credentials = inputs.tls.as_ref();
+        let password = inputs.password.iter().flatten().next().map(|it| Digest::of(it.as_bytes()));
         let port = Arc::new(ClientPort {
-            gate: StartupGate::new(progress),
+            gate: StartupGate::new(progress, password),
             sentinel_address: sentinel.as_ref().map(listen::address).transpose()?,
             closers: sentinel.iter().chain([&listener]).map(Listener::closer).collect(),
             node: OnceLock::new(),
@@ -71,8 +74,8 @@ impl ClientPort {
                 });
             })?;
         }
-        let refuser = Arc::clone(&port);
-        spawn("startup-gate", move || refuser.gate.refuse_requests())?;
+        let early = Arc::clone(&port);
+        spawn("startup-gate", move || early.gate.answer_requests())?;
         Ok(port)
     }
 

@@ -41,7 +41,7 @@ impl Rights {
     }
 
     /// The rights of `default` in a new cluster: everything.
-    pub(in crate::protocol) fn initial() -> Arc<Rights> {
+    pub(crate) fn initial() -> Arc<Rights> {
         static INITIAL: LazyLock<Arc<Rights>> =
             LazyLock::new(|| Arc::new(Rights::of(DEFAULT_USER, Users::default().default_user())));
         Arc::clone(&INITIAL)
