@@ -162,10 +162,13 @@ spec:
             - name: config
               mountPath: /etc/raft-server
               readOnly: true
-            # `backup`, `export` and `import` also keep their temporary files here. A volume of
-            # the kind emptyDir would make `kubectl drain` refuse the pod.
             - name: data
               mountPath: /var/lib/raft-server${backup_mount}
+            # A volume of the kind emptyDir would make `kubectl drain` refuse the pod. Files in /tmp
+            # outlast the pod and take space from its data, so delete them after use.
+            - name: data
+              mountPath: /tmp
+              subPath: .tmp
       volumes:
         - name: config
           projected:
