@@ -136,13 +136,21 @@ fn the_entry_point_of_a_compose_file_turns_the_password_variables_into_a_setting
     let script = between("    - |\n", "    - raft-server").expect("a script").replace("$$", "$");
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("cluster.toml");
-    let password_file = |variable: &str| {
+    let password_file_with = |own_lines: &str, variable: &str| {
         let mut shell = Command::new("sh");
-        shell.args(["-ec", &script, "true"]).env("CLUSTER_TOML", config);
+        shell.args(["-ec", &script, "true"]).env("CLUSTER_TOML", format!("{config}{own_lines}"));
         shell.env_remove("RAFT_PASSWORD").envs(variable.split_once('='));
         assert_eq!(run(shell.env("RAFT_SERVER_CONFIG", &path)).0, Some(0));
         ClusterFile::load(&path).expect("a valid file").auth.password_file
     };
+    for (own_lines, expected) in [
+        ("[auth]\npassword_file = '/own'", "/own"),
+        (" [auth] # without password_file\ntimeout_ms = 5000", "/run/pw"),
+    ] {
+        let found = password_file_with(own_lines, "RAFT_PASSWORD_FILE=/run/pw");
+        assert_eq!(found, Some(expected.into()), "{own_lines}");
+    }
+    let password_file = |variable| password_file_with("", variable);
     assert_eq!(password_file(""), None);
     assert_eq!(password_file("RAFT_PASSWORD_FILE=/run/pw"), Some("/run/pw".into()));
     let written = password_file("RAFT_PASSWORD=%s \"$x\\n").expect("a password");
@@ -153,6 +161,7 @@ fn the_entry_point_of_a_compose_file_turns_the_password_variables_into_a_setting
 fn files_with_backups_wait_for_a_restore_and_pods_can_be_drained() {
     let manifest = generate(&["kubernetes", "--secure", "--backups"]);
     assert!(!manifest.contains("emptyDir:"), "{manifest}");
+    assert!(manifest.contains("mountPath: /tmp\n"), "{manifest}");
     for text in [manifest, generate(&["config", "--backups", "/mnt/backups"])] {
         assert!(text.contains("wait_for_restore = true\n"), "{text}");
     }
