@@ -114,6 +114,17 @@ fn the_command_transfers_leadership_to_the_nearer_follower() {
 
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn the_command_passes_over_a_nearer_follower_that_is_frozen() {
+    let (cluster, leader, near) = start_with_distant_follower();
+    let far = 6 - leader - near;
+    cluster.pause(near);
+    // The frozen follower counts as down only after four seconds.
+    let command = format!("leader transfer --timeout 3 --server {}", cluster.address(leader));
+    crate::support::says(&cluster, &command, 0, &format!("n{far} is the leader"));
+}
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_stopping_leader_hands_over_to_the_nearer_follower() {
     let (cluster, leader, near) = start_with_distant_follower();
     cluster.signal(leader, Signal::TERM);

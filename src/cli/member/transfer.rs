@@ -1,6 +1,6 @@
 //! `leader transfer` (diss. §3.10).
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use crate::protocol::introspect::{MemberReport, MemberState};
 
@@ -11,6 +11,10 @@ use crate::cli::exit::{FALSE, Failure};
 
 /// The leader takes no writes during an attempt, so the attempts must not go on until the timeout.
 const ATTEMPTS_MAX: u32 = 3;
+
+/// A healthy voter answers a heartbeat well within this time. After it, a nearer voter that has
+/// stayed silent is passed over.
+const NEAREST_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Makes `to` the leader, or else any other voter. Returns what to report.
 pub fn run(cluster: &mut Cluster, to: Option<Name>, waits: bool) -> Result<String, Failure> {
@@ -70,12 +74,12 @@ fn successor(view: &View, to: Option<u32>) -> Result<Option<&MemberReport>, Stri
     }
 }
 
-/// `None` until it is known whether the nearest voter is running.
+/// The nearest voter that is running. `None` while a nearer one may still answer.
 fn nearest(view: &View) -> Option<&MemberReport> {
     let leader = view.report.server;
     let find = |liveness, id: u32| view.voters(liveness, leader).find(|it| it.id == id);
     for &id in &view.report.successors {
-        if find(Liveness::Unknown, id).is_some() {
+        if view.watched < NEAREST_WAIT_MAX && find(Liveness::Unknown, id).is_some() {
             return None;
         }
         if let Some(voter) = find(Liveness::Up, id) {
