@@ -189,7 +189,13 @@ fn haproxy_routes_around_a_killed_and_a_frozen_server() {
     for earlier in &earlier_clients {
         assert_eq!(server_of(earlier.host), earlier.server, "a host's connections stay together");
     }
-    let hosts = Vec::from_iter(earlier_clients.into_iter().map(|it| it.host));
+    wait_for_expiry();
+    let places = Vec::from_iter(earlier_clients.into_iter().map(|it| (it.host, it.server)));
+    thread::sleep(Duration::from_millis(200)); // HAProxy must see that the connections have ended
+    for (host, server) in &places {
+        assert_eq!(server_of(*host), *server, "a host that reconnects stays");
+    }
+    let hosts = Vec::from_iter(places.into_iter().map(|(host, _)| host));
     wait_for_expiry();
     assert!(hosts.into_iter().any(|host| server_of(host) == killed), "some hosts return");
 
