@@ -104,6 +104,7 @@
 //! assert!(applied.iter().all(|commands| *commands == [command.clone()]));
 //! ```
 
+#![forbid(unsafe_code)]
 // rustdoc would take the tags of Figure 2, such as [AE3], for links.
 #![allow(rustdoc::broken_intra_doc_links)]
 

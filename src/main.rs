@@ -1,25 +1,30 @@
-//! The `raft-server` binary and its allocator. The subcommands are in `cli`.
+//! The `raft-server` binary, and the settings of its allocator. The subcommands are in `cli`.
+
+#[allow(unsafe_code)]
+mod allocator;
 
 use std::env;
 use std::ffi::c_long;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
-use rustix::process::{Resource, getrlimit};
-
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 /// Free pages go back to the system after a small multiple of this time. With the default of
 /// seconds, the buffers of busy clients would add up to much more than their budget.
 const PURGE_DELAY_MS: c_long = 25;
 
 /// With these variables, mimalloc, glibc and the threads map little more memory than they use.
-const SMALL_RESERVATIONS: [(&str, &str); 5] = [
+const SMALL_RESERVATIONS: [(&str, &str); 7] = [
     ("MIMALLOC_ARENA_RESERVE", "32MiB"),
     ("MIMALLOC_ARENA_EAGER_COMMIT", "0"),
     ("MIMALLOC_ARENA_MAX_OBJECT_SIZE", "4MiB"),
     ("MALLOC_ARENA_MAX", "1"),
+    // `allocator::SMALL_BLOCK_BYTES_MAX`. glibc would otherwise keep freed blocks of up to 32 MiB.
+    ("MALLOC_MMAP_THRESHOLD_", "81920"),
+    // Half of the mappings that Linux allows a process by default.
+    ("MALLOC_MMAP_MAX_", "32768"),
     ("RUST_MIN_STACK", "524288"),
 ];
 
@@ -42,8 +47,7 @@ fn main() -> ExitCode {
 /// that, which can leave nothing for stacks. Only the environment can change it early enough, so
 /// the program replaces itself once, in the same process.
 fn restart_if_memory_is_limited() {
-    let limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
-    let Some(limit_bytes) = limits.into_iter().flatten().min() else { return };
+    let Some(limit_bytes) = *allocator::LIMIT_BYTES else { return };
     let partial_pages = (limit_bytes <= PARTIAL_PAGES_LIMIT_BYTES_MAX).then_some(PARTIAL_PAGES);
     let wanted = || SMALL_RESERVATIONS.into_iter().chain(partial_pages);
     let unset = || wanted().filter(|(name, _)| env::var_os(name).is_none());

@@ -6,7 +6,7 @@ use crate::source::{assert_none, crate_paths, is_within, module_path, shipped_co
 
 /// The paths that each layer may use, besides its own, the limits, the naming of servers and the
 /// text of times. `*` is all. A module belongs to the innermost layer that contains it.
-const LAYERS: [(&str, &[&str]); 34] = [
+const LAYERS: [(&str, &[&str]); 35] = [
     ("config::limits", &[]),
     ("config::naming", &[]),
     ("config::times", &[]),
@@ -108,6 +108,7 @@ const LAYERS: [(&str, &[&str]); 34] = [
     ("cli::bench::command", &["*"]),
     ("cli::client::blocking", &["cli::client", "cli::exit"]),
     ("cli::client::servers", &["cli::client", "cli::client::blocking", "protocol::introspect"]),
+    ("allocator", &[]),
     ("main", &["*"]),
 ];
 
