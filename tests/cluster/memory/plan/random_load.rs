@@ -28,6 +28,9 @@ use crate::support::{Driver, fast_paths};
 /// For this many rounds, listeners and clients that do not read stay connected.
 const LINGER_ROUNDS: usize = 4;
 
+/// Without `end_stuck_pipelines`, only their own timeout ends the clients that do not read.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// A longer run also has longer rounds.
 const ROUND_TIME_MIN: Duration = Duration::from_millis(800);
 
@@ -56,7 +59,9 @@ fn run(seed: u64, cap_mib: usize, duration: Duration) {
     let start = Instant::now();
     let step = |what: &str| println!("{:.1?}: {what}", start.elapsed());
 
-    let servers = start_servers(seed, cap_mib, &redelivery);
+    // This alternates half as fast as the polling threads, so that four seeds cover all pairs.
+    let ends_stuck_pipelines = seed / 2 % 2 == 0;
+    let servers = start_servers(seed, cap_mib, &redelivery, ends_stuck_pipelines);
     if listeners.contains(&Listener::Subscriber) {
         servers.call(1, "CONFIG SET notify-keyspace-events KEA");
     }
@@ -68,6 +73,7 @@ fn run(seed: u64, cap_mib: usize, duration: Duration) {
         let mut bystanders = Vec::from_iter((1..=3).map(start_bystanders));
         bystanders.iter().for_each(|it| it.wait_for_progress(|| ()));
         let mut load = Load::new(&servers, &commands, listeners, &revokes_leases, random);
+        load.do_clients_time_out = !ends_stuck_pipelines;
         step("the store is nearly full");
         load.run_for(duration / 3);
 
@@ -100,10 +106,10 @@ fn run(seed: u64, cap_mib: usize, duration: Duration) {
 }
 
 /// Seeds alternate between one polling thread and four, unless the environment has chosen.
-fn start_servers(seed: u64, cap_mib: usize, redelivery: &str) -> Servers {
+fn start_servers(seed: u64, cap_mib: usize, redelivery: &str, ends_stuck: bool) -> Servers {
     let threads = format!("client_threads = {}", [4, 1][seed as usize % 2]);
-    // The load has clients that never read and never time out.
-    let limits = format!("{LONG_DEADLINE}\nend_stuck_pipelines = true");
+    let limits = format!("{LONG_DEADLINE}\nend_stuck_pipelines = {ends_stuck}");
+    println!("end_stuck_pipelines = {ends_stuck}");
     let mut sections = vec![("redis", redelivery), ("limits", &limits)];
     if fast_paths() && env::var_os("RAFT_TEST_CLIENT_THREADS").is_none() {
         println!("{threads}");
@@ -119,6 +125,7 @@ struct Load<'a> {
     queues: [VecDeque<&'a Command>; 2],
     listeners: Vec<Listener>,
     lingering: VecDeque<Vec<Background>>,
+    do_clients_time_out: bool,
     revokes_leases: &'a AtomicBool,
     random: Rng,
     rounds: usize,
@@ -147,6 +154,7 @@ impl<'a> Load<'a> {
             queues,
             listeners,
             lingering,
+            do_clients_time_out: false,
             revokes_leases,
             random,
             rounds: 0,
@@ -194,7 +202,14 @@ impl<'a> Load<'a> {
         println!("  {round}");
         let (outcomes, stalled) = round.run(servers, duration);
         self.count(&outcomes);
-        clients.extend(stalled);
+        if self.do_clients_time_out {
+            thread::spawn(move || {
+                thread::sleep(CLIENT_TIMEOUT.min(duration * LINGER_ROUNDS as u32));
+                drop(stalled);
+            });
+        } else {
+            clients.extend(stalled);
+        }
         self.lingering.push_front(clients);
         self.lingering.truncate(LINGER_ROUNDS);
         if let Some(changed) = round.changed() {
