@@ -60,7 +60,7 @@ fn run(seed: u64, cap_mib: usize, duration: Duration) {
     let step = |what: &str| println!("{:.1?}: {what}", start.elapsed());
 
     // This alternates half as fast as the polling threads, so that four seeds cover all pairs.
-    let ends_stuck_pipelines = seed / 2 % 2 == 0;
+    let ends_stuck_pipelines = (seed / 2).is_multiple_of(2);
     let servers = start_servers(seed, cap_mib, &redelivery, ends_stuck_pipelines);
     if listeners.contains(&Listener::Subscriber) {
         servers.call(1, "CONFIG SET notify-keyspace-events KEA");
