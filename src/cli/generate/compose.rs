@@ -22,7 +22,7 @@ const PASSWORD_FROM_VARIABLES: &str = r#"      if [ -n "$$RAFT_PASSWORD" ]; then
         (umask 077; printf %s "$$RAFT_PASSWORD" > "$$RAFT_PASSWORD_FILE")
       fi
       if [ -n "$$RAFT_PASSWORD_FILE" ] &&
-        ! grep -q '^[^#]*password_file' "$$RAFT_SERVER_CONFIG"
+        ! grep -q '^[^#]*password_file[" ]*=' "$$RAFT_SERVER_CONFIG"
       then
         printf '%s\n' "$$CLUSTER_TOML" | awk -v line="password_file = \"$$RAFT_PASSWORD_FILE\"" '
           { print } /^[ \t]*\[ *auth *\]/ { print line; found = 1 }
