@@ -1,9 +1,12 @@
 //! What a client gets if it sends requests during a long start.
 //!
 //! As in a Redis that is loading its data, the requests that set up a connection are answered, and
-//! the others get `LOADING`. Libraries take an error during the set-up for a lasting one: ioredis
-//! then fails all its queued commands. So a set-up request that cannot be answered yet ends the
-//! connection instead, and the library tries again.
+//! the others get `LOADING`. There are two exceptions, in which a request gets no reply and its
+//! connection ends, so that the library tries again:
+//!
+//! - A login that cannot be checked yet. ioredis would take an error for a lasting one.
+//! - Some libraries keep a program's commands while they reconnect, but pass `LOADING` on to it.
+//!   Their programs rely on waiting for the start.
 //!
 //! An [`EarlySession`] is connected to nothing, so no request of its client can have an effect.
 
@@ -26,21 +29,25 @@ use crate::protocol::{Introspection, Limits, Protocol, REDIS_VERSION, Session};
 const SET_UP_COMMANDS: [&str; 7] =
     ["HELLO", "AUTH", "SELECT", "CLIENT", "READONLY", "INFO", "QUIT"];
 
-/// Libraries renew their subscriptions as part of the set-up, and drop those that get an error.
-/// After an error to SENTINEL, Predis and redis-rb would not ask the next sentinel.
-const NEVER_REFUSED_COMMANDS: [&str; 4] = ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "SENTINEL"];
+/// By the names that they give themselves, the libraries that send unanswered commands again.
+const RESENDING_LIBRARIES: [&str; 2] = ["ioredis", "Lettuce"];
+
+/// This library keeps the commands only until its set-up has succeeded.
+const QUEUEING_LIBRARY: &str = "node-redis";
 
 /// The sections of INFO that have the field `loading`.
 const LOADING_SECTIONS: [&str; 4] = ["persistence", "default", "all", "everything"];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     /// Every request has been answered.
     Answered,
+    /// INFO has said that the server is loading.
+    Informed,
     /// A request has got `LOADING`.
     Refused,
-    /// A login that cannot be checked yet has no reply, and more requests follow it. A library that
-    /// pipelines its set-up gives up after some attempts, so the connection should not end at once.
+    /// Nothing more is answered. The connection should not end at once, because its library may
+    /// give up after some attempts.
     Stalled,
     /// Nothing more is answered, and the connection must end.
     Ended,
@@ -65,45 +72,61 @@ impl EarlySession {
     /// Appends the replies to all complete requests to `output`. `loading` is the error.
     pub fn answer(&mut self, input: &[u8], loading: &Reply, output: &mut Vec<u8>) -> Outcome {
         self.session.push(input);
-        let (mut outcome, mut words) = (Outcome::Answered, Vec::new());
-        while let Some(request) = self.session.next_request(|it| words = it.to_vec()) {
-            let words = std::mem::take(&mut words);
-            let is_any_of = |names: &[&str]| words.first().is_some_and(|it| is_one_of(it, names));
-            let is_redis_client = self.session.is_redis_client();
-            if is_redis_client && (self.is_sentinel_port || is_any_of(&NEVER_REFUSED_COMMANDS)) {
-                return Outcome::Ended;
-            }
-            let is_set_up = is_any_of(&SET_UP_COMMANDS) && !self.is_sentinel_port;
-            let reply = match request.step {
-                Step::Execute(ClientRequest::Authenticate { user, password }) if is_set_up => {
-                    if *user == *DEFAULT_USER && self.is_configured(password.as_bytes()) {
-                        let (reply, protocol) =
-                            self.session.complete_login(Some(Rights::initial()));
-                        protocol.encode_into(&reply, output);
-                        continue;
-                    } else if is_redis_client && self.session.has_partial_request() {
-                        return Outcome::Stalled;
+        let (mut worst, mut words) = (Outcome::Answered, Vec::new());
+        while worst < Outcome::Stalled
+            && let Some(request) = self.session.next_request(|it| words = it.to_vec())
+        {
+            let outcome = match self.reply(request.step, &std::mem::take(&mut words)) {
+                Ok(reply) => {
+                    // A login may have changed the protocol since the request was parsed.
+                    if request.protocol != Protocol::Silence {
+                        self.session.last_protocol().encode_into(&reply, output);
                     }
-                    // The tools log in with three words, and their exit code depends on the error.
-                    if is_redis_client && words.len() != 3 {
-                        return Outcome::Ended;
+                    if matches!(reply, Reply::Info(_)) {
+                        Outcome::Informed
+                    } else {
+                        Outcome::Answered
                     }
-                    None
                 }
-                step => self.set_up_reply(step).filter(|_| is_set_up),
+                Err(outcome) => outcome,
             };
-            match reply {
-                Some(reply) => request.protocol.encode_into(&reply, output),
-                None => {
-                    Protocol::FALLBACK.encode_into(loading, output);
-                    outcome = Outcome::Refused;
+            if outcome == Outcome::Refused {
+                Protocol::FALLBACK.encode_into(loading, output);
+            }
+            let is_over = self.session.is_closed() || self.is_sentinel_port;
+            worst = worst.max(if is_over { Outcome::Ended } else { outcome });
+        }
+        worst
+    }
+
+    fn reply(&mut self, step: Step, words: &[Bytes]) -> Result<Reply, Outcome> {
+        let is_any_of = |names: &[&str]| words.first().is_some_and(|it| is_one_of(it, names));
+        let uses = |library: &str| self.session.uses_library(library.as_bytes());
+        let is_redis_client = self.session.is_redis_client();
+        let refusal = match RESENDING_LIBRARIES.into_iter().any(uses) {
+            true => Outcome::Stalled,
+            false => Outcome::Refused,
+        };
+        match step {
+            // After an error, Predis and redis-rb would not ask the next sentinel.
+            _ if is_redis_client && (self.is_sentinel_port || is_any_of(&["SENTINEL"])) => {
+                Err(Outcome::Ended)
+            }
+            _ if uses(QUEUEING_LIBRARY) => Err(Outcome::Stalled),
+            _ if self.is_sentinel_port || !is_any_of(&SET_UP_COMMANDS) => Err(refusal),
+            Step::Execute(ClientRequest::Authenticate { user, password }) => {
+                if *user == *DEFAULT_USER && self.is_configured(password.as_bytes()) {
+                    Ok(self.session.complete_login(Some(Rights::initial())).0)
+                } else if is_redis_client && self.session.has_partial_request() {
+                    Err(Outcome::Stalled)
+                } else if is_redis_client && words.len() == 2 {
+                    Err(Outcome::Ended)
+                } else {
+                    Err(refusal) // the tools name a user, and their exit code depends on the error
                 }
             }
-            if self.session.is_closed() || self.is_sentinel_port {
-                return Outcome::Ended;
-            }
+            step => self.set_up_reply(step).ok_or(refusal),
         }
-        outcome
     }
 
     fn is_configured(&self, password: &[u8]) -> bool {
@@ -116,6 +139,7 @@ impl EarlySession {
         match step {
             // MULTI has got an error, so nothing is really queued.
             _ if self.session.is_in_transaction() => None,
+            Step::Reply(Reply::Integer(_)) => None, // the connection has no id
             Step::Reply(reply) => Some(reply),
             Step::Execute(Quit | Select(_) | Server(ServerCommand::Track(_))) => Some(Reply::Ok),
             Step::Execute(Server(ServerCommand::Introspect(Introspection::Info { sections }))) => {
@@ -163,10 +187,12 @@ mod tests {
             (resp("GET a; PING"), "-LOADING -LOADING ", Refused),
             (resp("auth secret; select 1; client setinfo lib-name x"), "+OK +OK +OK ", Answered),
             (resp("AUTH default secret; SET a 1; SELECT 2"), "+OK -LOADING +OK ", Refused),
-            (resp("CLIENT TRACKING ON; CLIENT LIST"), "+OK -LOADING ", Refused),
+            (resp("CLIENT TRACKING ON; CLIENT ID"), "+OK -LOADING ", Refused),
             (resp("INFO replication; INFO persistence server"), "-LOADING -LOADING ", Refused),
             (resp("MULTI; SELECT 1; EXEC"), "-LOADING -LOADING -LOADING ", Refused),
-            (resp("CLIENT SETNAME a; SUBSCRIBE news; GET a"), "+OK ", Ended),
+            (resp("CLIENT SETNAME a; SUBSCRIBE news"), "+OK -LOADING ", Refused),
+            (resp("CLIENT SETINFO LIB-NAME ioredis; SELECT 1; GET a; QUIT"), "+OK +OK ", Stalled),
+            (resp("SELECT 1; CLIENT SETINFO LIB-NAME node-redis"), "+OK ", Stalled),
             (resp("sentinel get-master-addr-by-name mymaster"), "", Ended),
             (resp("QUIT; GET a"), "+OK ", Ended),
             ("SUBSCRIBE news\n".to_owned(), "-LOADING ", Refused),
@@ -183,7 +209,7 @@ mod tests {
     fn a_password_that_cannot_be_checked_is_neither_accepted_nor_called_wrong() {
         let table = [
             (resp("AUTH other"), "", Ended),
-            (resp("HELLO 3 AUTH default other"), "", Ended),
+            (resp("HELLO 3 AUTH default other"), "-LOADING ", Refused),
             (resp("AUTH default other"), "-LOADING ", Refused),
             (resp("AUTH ana secret"), "-LOADING ", Refused),
             (resp("AUTH ana secret; INFO"), "", Stalled),

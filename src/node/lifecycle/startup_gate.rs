@@ -23,10 +23,9 @@ const GRACE: Duration = Duration::from_secs(1);
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long a connection lasts after its first request, after a login that cannot be answered, and
-/// after `LOADING`. Behind a proxy, only a new connection can reach another server.
-const ANSWERED_TIMEOUT: Duration = Duration::from_secs(10);
-const STALLED_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a connection lasts once its client waits for the start, or has got `LOADING`. Behind a
+/// proxy, only a new connection can reach another server. ioredis gives up after 20 attempts.
+const WAITING_TIMEOUT: Duration = Duration::from_secs(3);
 const REFUSED_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a disconnected client has to read its replies.
@@ -69,7 +68,7 @@ enum Phase {
     Silent,
     Answering {
         session: Box<EarlySession>,
-        until: Instant,
+        until: Option<Instant>,
     },
     /// Its input is discarded. Unread input would make the system reset the connection, which can
     /// destroy the replies.
@@ -115,7 +114,7 @@ impl StartupGate {
             match client.phase {
                 Phase::Silent => admit(client.socket, client.address),
                 // A request that has arrived gets an error, and not an unknown outcome.
-                _ => _ = self.check_client(&mut client, Instant::now(), Duration::ZERO),
+                _ => _ = self.check_client(&mut client, Instant::now(), Some(Duration::ZERO)),
             }
         }
         state.admit = Some(admit);
@@ -134,8 +133,7 @@ impl StartupGate {
     fn check(&self, state: &mut State, now: Instant) {
         if now - self.progress.started >= GRACE {
             // Clients that are kept must not leave others in the listen backlog.
-            let is_crowded = state.waiting.len() > WAITING_MAX / 2;
-            let timeout = if is_crowded { REFUSED_TIMEOUT } else { ANSWERED_TIMEOUT };
+            let timeout = (state.waiting.len() > WAITING_MAX / 2).then_some(REFUSED_TIMEOUT);
             state.waiting.retain_mut(|client| self.check_client(client, now, timeout));
             self.changed.notify_all();
         }
@@ -143,11 +141,11 @@ impl StartupGate {
 
     /// Answers what the client has sent, and keeps it for at most `timeout` from now. Returns
     /// whether to keep its socket.
-    fn check_client(&self, client: &mut Waiting, now: Instant, timeout: Duration) -> bool {
+    fn check_client(&self, client: &mut Waiting, now: Instant, timeout: Option<Duration>) -> bool {
         let (input, is_open) = client.receive();
         if matches!(client.phase, Phase::Silent) && !input.is_empty() {
             let session = Box::new(EarlySession::new(self.password, client.socket.is_sentinel));
-            client.phase = Phase::Answering { session, until: now + timeout };
+            client.phase = Phase::Answering { session, until: None };
         }
         let (session, until) = match &mut client.phase {
             Phase::Silent => return is_open,
@@ -158,24 +156,24 @@ impl StartupGate {
         let loading = Reply::from(Refused::Loading { doing: self.progress.stage(), seconds });
         let mut output = Vec::new();
         let mut outcome = session.answer(&input, &loading, &mut output);
-        if client.received_bytes > INPUT_BYTES_MAX && outcome != Outcome::Ended {
+        if client.received_bytes > INPUT_BYTES_MAX && outcome < Outcome::Stalled {
             Protocol::FALLBACK.encode_into(&loading, &mut output);
             outcome = Outcome::Ended;
         }
         let is_sent = output.is_empty()
             || client.socket.send_nonblocking(&output).is_ok_and(|bytes| bytes == output.len());
-        let remaining = match outcome {
-            Outcome::Answered => timeout,
-            Outcome::Refused => REFUSED_TIMEOUT,
-            Outcome::Stalled => STALLED_TIMEOUT.min(timeout),
-            Outcome::Ended => Duration::ZERO,
+        let own_timeout = match outcome {
+            Outcome::Answered => None,
+            Outcome::Informed | Outcome::Stalled => Some(WAITING_TIMEOUT),
+            Outcome::Refused => Some(REFUSED_TIMEOUT),
+            Outcome::Ended => Some(Duration::ZERO),
         };
-        *until = (now + remaining).min(*until);
-        if now >= *until || !is_sent {
+        *until = timeout.into_iter().chain(own_timeout).map(|it| now + it).chain(*until).min();
+        if until.is_some_and(|until| now >= until) || !is_sent {
             client.socket.shut_down(Shutdown::Write);
             client.phase = Phase::Discarding { until: now + LINGER };
-        } else if outcome == Outcome::Stalled {
-            client.phase = Phase::Discarding { until: *until };
+        } else if let (Outcome::Stalled, Some(until)) = (outcome, *until) {
+            client.phase = Phase::Discarding { until };
         }
         is_open
     }
@@ -261,7 +259,7 @@ mod tests {
 
     fn read_to_end(mut socket: &TcpStream) -> String {
         let mut text = String::new();
-        socket.set_read_timeout(Some(ANSWERED_TIMEOUT)).expect("a socket option");
+        socket.set_read_timeout(Some(Duration::from_secs(10))).expect("a socket option");
         socket.read_to_string(&mut text).expect("it was closed, and not reset");
         text
     }
@@ -279,7 +277,7 @@ mod tests {
 
     #[test]
     fn a_client_is_disconnected_after_a_while_so_that_it_can_try_another_server() {
-        for (request, timeout) in [("INFO\n", ANSWERED_TIMEOUT), ("PING\n", REFUSED_TIMEOUT)] {
+        for (request, timeout) in [("INFO\n", WAITING_TIMEOUT), ("PING\n", REFUSED_TIMEOUT)] {
             let (gate, listener) = gate(7);
             let (client, start) = (connect(&gate, &listener), Instant::now());
             for now in [start, start + timeout - CHECK_INTERVAL, start + timeout] {

@@ -1,19 +1,20 @@
 'use strict';
-// Connects to a server that is starting, prints "waiting", and exits with 0 once its work is done.
-// Arguments: the package, the port, and the password if there is one.
+// Begins its work at a server that is starting, prints "waiting", and exits with 0 once it is done.
+// Arguments: the package, the kind of server, the port, and the password if there is one.
 const assert = require('node:assert');
 const { once } = require('node:events');
 const { setTimeout: sleep } = require('node:timers/promises');
 
-const [name, port, password] = process.argv.slice(2);
+const [name, server, port, password] = process.argv.slice(2);
 const library = require(name);
 
-async function untilLoaded(request) {
+// Only with Redis must a program be prepared for LOADING.
+async function write(client) {
   for (;;) {
     try {
-      return await request();
+      return assert.equal(await client.set('key', 'value'), 'OK');
     } catch (error) {
-      assert.match(error.message, /LOADING|closed unexpectedly|ECONNRESET/);
+      assert(server === 'redis' && error.message.startsWith('LOADING'), error);
       await sleep(100);
     }
   }
@@ -22,27 +23,25 @@ async function untilLoaded(request) {
 async function withIoredis() {
   const connect = (options) =>
     new library({ port, password, host: '127.0.0.1', db: 1, ...options }).on('error', () => {});
-  const writer = connect({ maxRetriesPerRequest: 2 });
   // Bull requires these options of its subscriber.
   const subscriber = connect({ enableReadyCheck: false, maxRetriesPerRequest: null });
-  const message = new Promise((resolve) => subscriber.on('message', resolve));
-  const queued = Promise.all([subscriber.subscribe(name), writer.set('queued', 'yes')]);
+  const writer = connect({ maxRetriesPerRequest: 8 });
   const unchecked = connect({ enableReadyCheck: false, maxRetriesPerRequest: 1 });
+  const message = new Promise((resolve) => subscriber.on('message', resolve));
+  const queued = [subscriber.subscribe(name), writer.set('queued', 'yes'), write(unchecked)];
   await once(unchecked, 'ready');
-  await assert.rejects(unchecked.get('queued'), /LOADING/);
   console.log('waiting');
-  await queued;
+  await Promise.all(queued);
   await writer.publish(name, 'hello');
   await message;
-  assert.equal(await untilLoaded(() => unchecked.get('queued')), 'yes');
 }
 
 async function withNodeRedis() {
-  const client = library.createClient({ socket: { port, host: '127.0.0.1' }, password, database: 1 });
-  await client.on('error', () => {}).connect();
-  await assert.rejects(client.get('queued'), /LOADING/);
+  const options = { socket: { port, host: '127.0.0.1' }, password, database: 1 };
+  const connect = () => library.createClient(options).on('error', () => {}).connect();
+  const work = [connect().then(write), connect().then((it) => it.subscribe(name, () => {}))];
   console.log('waiting');
-  assert.equal(await untilLoaded(() => client.set('other', 'yes')), 'OK');
+  await Promise.all(work);
 }
 
 (name === 'redis' ? withNodeRedis() : withIoredis()).then(() => process.exit(0));

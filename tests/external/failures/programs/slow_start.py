@@ -1,4 +1,4 @@
-"""Like slow_start.js, for redis-py. Arguments: the protocol, the port, and any password."""
+"""Like slow_start.js, for redis-py. The first argument is the protocol instead of the package."""
 
 import asyncio
 import contextlib
@@ -8,7 +8,7 @@ import time
 import redis
 import redis.asyncio
 
-protocol, port, *password = sys.argv[1:]
+protocol, _, port, *password = sys.argv[1:]
 options = {
     "host": "127.0.0.1",
     "port": int(port),
