@@ -83,4 +83,5 @@ rules! {
     RestartKeepsWhatOthersNeed
     PausedPipelineBorrows BorrowedMemoryCountsOnce OnlySpareMemoryIsBorrowed
     WaitersGetFreedMemory StopPassesOnReplies ReplacedStateIsTheSnapshot
+    ReadFollowsSubscription
 }

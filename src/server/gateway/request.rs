@@ -54,6 +54,7 @@ pub(super) struct Footprint {
     pub(super) growth: Growth,
     /// `WorkKind::NONE` unless the request is a write that may be slow to apply.
     pub(super) kind: WorkKind,
+    pub(super) is_subscription: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -122,6 +123,7 @@ impl Request {
             }
             _ => (self.cost.bytes, Growth::NONE, WorkKind::NONE),
         };
-        Footprint { bytes: BOOKKEEPING_BYTES + bytes, growth, kind }
+        let is_subscription = self.cost.is_subscription;
+        Footprint { bytes: BOOKKEEPING_BYTES + bytes, growth, kind, is_subscription }
     }
 }
