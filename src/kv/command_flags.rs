@@ -14,6 +14,8 @@ pub(crate) enum Flag {
     MovesData,
     /// It removes elements from a list or a sorted set, and only its reply has them afterwards.
     Pops,
+    /// It hands an element or a stream entry to a worker, and is not one of the `Pops`.
+    TakesJob,
     /// It has the arguments of LOCK, and its client waits in a replicated queue.
     TakesLock,
     /// It may write to a database other than the selected one.

@@ -240,3 +240,18 @@ fn pipelined_histories_hold_across_transfers_kills_and_a_lost_majority() {
     assert_eq!(lengths.len(), tokens.len(), "no write is executed twice");
     histories.iter().for_each(|history| check(history, &lengths));
 }
+
+#[test]
+fn a_batch_that_is_sent_and_closed_runs_up_to_its_first_pop_and_the_rest_is_logged() {
+    let cluster = Cluster::start(1);
+    let mut observer = cluster.client(1);
+    assert_eq!(observer.retry("RPUSH waiting job"), ":1");
+    let batch = "RPUSH jobs job\n".repeat(300) + "LPOP waiting\nGET a\nSET a 1\nSET b 1\n";
+    Connection::open(&cluster.address(1)).send(&batch);
+    cluster.wait_for_log(1, "at least 3 writes that it had sent were not executed");
+    let replies = ["LLEN jobs", "LLEN waiting", "EXISTS a b"].map(|it| observer.retry(it));
+    assert_eq!(replies, [":300", ":1", ":0"]);
+
+    Connection::open(&cluster.address(1)).send("BLPOP nothing 0\nSET a 1\nGET a\nSET b 1\n");
+    cluster.wait_for_log(1, "at least 2 writes that it had sent were not executed");
+}

@@ -38,10 +38,10 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write List Slow] [Counted(0): ReadAndWrite] + Pops,
         "pops from the first list that exists, and returns its key and the elements";
     "LMOVE" "key newkey LEFT|RIGHT LEFT|RIGHT", exactly(4), Grow(move_element),
-        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData + TakesJob,
         "pops an element from one list, pushes it onto another, and returns it";
     "RPOPLPUSH" "key newkey", exactly(2), Grow(move_right_to_left),
-        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData + TakesJob,
         "the same as LMOVE key newkey RIGHT LEFT";
     "LLEN" "key", exactly(1), Read(length::<List>),
         [Read List Fast] [At(0): ReadOrWrite] Arguments,

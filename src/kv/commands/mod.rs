@@ -72,4 +72,4 @@ pub(crate) use support::{
 pub(super) use support::{
     BLOCK_BYTES, Budget, Failure, READ_COPY_BYTES_MAX, Random, Step, VISITS_PER_MS, finished,
 };
-pub(crate) use table::{TABLE, find, form, parse, parse_local_read};
+pub(crate) use table::{TABLE, find, form, parse, parse_local_read, takes_job_or_lock};

@@ -20,7 +20,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write Set Fast] [At(0): Write] Arguments,
         "removes the members and returns how many existed";
     "SPOP" "key [count]", at_least(1), Shrink(pop),
-        [Write Set Fast] [At(0): ReadAndWrite] Element or Linear,
+        [Write Set Fast] [At(0): ReadAndWrite] Element or Linear + TakesJob,
         "removes and returns a random member, or that many";
     "SMOVE" "key newkey member", exactly(3), Grow(move_member),
         [Write Set Fast] [At(0): ReadAndWrite, At(1): Write] Arguments + MovesData,

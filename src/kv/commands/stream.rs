@@ -60,7 +60,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "XREADGROUP" "GROUP group consumer [COUNT n] [BLOCK milliseconds] [NOACK] STREAMS key \
         [key ...] id [id ...]", at_least(6), Shrink(read::read_group),
         [Write Stream Slow Blocking] [Found(|words| read::keys(words, true)): ReadAndWrite]
-        + MovesData + HasKeysInOptions + WritesAtEnd,
+        + MovesData + TakesJob + HasKeysInOptions + WritesAtEnd,
         "delivers new entries for the id >, otherwise the consumer's pending entries";
     "XGROUP" "CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER|HELP [key group] [argument ...]",
         at_least(1), Grow(groups::manage),
@@ -82,11 +82,11 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "XCLAIM" "key group consumer min-idle-time id [id ...] [IDLE milliseconds] \
         [TIME milliseconds] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id]", at_least(5),
         Shrink(pending::claim),
-        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData,
+        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData + TakesJob,
         "gives the consumer those of the pending entries that are idle long enough";
     "XAUTOCLAIM" "key group consumer min-idle-time first [COUNT n] [JUSTID]", at_least(5),
         Shrink(pending::claim_from),
-        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData,
+        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData + TakesJob,
         "like XCLAIM from an id on; returns the next id, the entries and deleted ids";
     "XINFO" "STREAM|GROUPS|CONSUMERS|HELP [key] [argument ...]", at_least(1), Read(info::describe),
         [Read Stream Slow] [At(1): Read],

@@ -184,6 +184,18 @@ impl Statement {
         matches!(&self.action, Action::Call(call) if call.spec().has(Flag::Pops))
     }
 
+    /// Whether it takes something that others then wait for, so that its client must get the reply.
+    pub(crate) fn takes_job_or_lock(&self) -> bool {
+        use Condition::IfAbsent;
+        match &self.action {
+            Action::Call(call) => call.spec().takes_job_or_lock(),
+            Action::Command(Command::Set {
+                condition: IfAbsent, expiry: Expiry::Set(_), ..
+            }) => true,
+            _ => false,
+        }
+    }
+
     /// An action in database 0.
     pub(crate) fn in_first(action: Action) -> Statement {
         Statement { database: Database::FIRST, action }

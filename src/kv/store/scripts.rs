@@ -88,7 +88,7 @@ impl ScriptTable {
     }
 
     /// The text of a script, even of a removed one.
-    pub(in crate::kv) fn kept_text(&self, digest: &Sha1) -> Option<&Bytes> {
+    pub(crate) fn kept_text(&self, digest: &Sha1) -> Option<&Bytes> {
         self.by_digest.get(digest).map(|script| &script.text)
     }
 

@@ -14,7 +14,6 @@ use socket2::{SockRef, TcpKeepalive};
 
 use super::Client;
 use crate::node::ext::blocking;
-use crate::node::ext::redelivery::receipts;
 use crate::transport::socket::send_nonblocking;
 
 /// The idle time before the first keepalive probe, and between probes.
@@ -24,46 +23,44 @@ impl Client {
     /// The driver has read the end of the input.
     pub fn end_of_input(&self) {
         self.with_connection(|connection| connection.end_of_input());
-        if self.outlives_input() && self.fails_first_probe() {
-            self.abort();
+        if self.with_connection(|connection| connection.outlives_input()) {
+            self.probe_once();
         }
         blocking::disconnects::abort_if_waiter_is_gone(self);
     }
 
-    /// Whether a driver that is not reading must call `abort_if_gone` now and then.
+    /// Whether a driver that is not reading must call `check_presence` now and then.
     pub fn may_leave_unnoticed(&self) -> bool {
         self.with_connection(|it| it.outlives_input() || it.waiting_slot().is_some())
     }
 
-    /// Whether only a feed keeps the connection open.
-    fn outlives_input(&self) -> bool {
-        self.with_connection(|connection| connection.outlives_input())
-    }
-
-    /// Closes such a connection if its socket has failed.
-    pub fn abort_if_gone(&self) {
-        if self.outlives_input() && self.take_socket_error() {
-            self.abort();
-        }
+    /// Finds out whether the client is gone, for a driver that is not reading.
+    pub fn check_presence(&self) {
+        let probing = self.probing.lock();
+        self.check_socket();
+        drop(probing);
         blocking::disconnects::abort_if_waiter_is_gone(self);
     }
 
     /// Call it repeatedly after the end of the input.
-    pub fn abort_if_closed(&self) {
+    pub fn check_whether_closed(&self) {
         let _probing = self.probing.lock();
-        if self.fails_first_probe() || self.take_socket_error() {
-            self.abort();
-        }
+        self.probe_once();
+        self.check_socket();
     }
 
     /// A second urgent byte would turn an unread first one into ordinary data.
-    fn fails_first_probe(&self) -> bool {
-        !self.was_probed.swap(true, Relaxed) && self.fails_probe()
+    fn probe_once(&self) {
+        if !self.was_probed.swap(true, Relaxed) {
+            self.probe();
+        }
     }
 
-    pub fn fails_probe(&self) -> bool {
+    pub fn probe(&self) {
         self.was_probed.store(true, Relaxed);
-        self.probe().inspect_err(|error| receipts::socket_failed(self, error.kind())).is_err()
+        if let Err(error) = self.send_probe() {
+            self.socket_failed(error.kind());
+        }
     }
 
     /// Makes the socket fail soon if the client has closed it.
@@ -73,7 +70,7 @@ impl Client {
     /// that a reader never sees, but firewalls and proxies mishandle it, so only a client on this
     /// host is sent one. Outside Linux that call could block. Within TLS it could corrupt a record,
     /// but TLS 1.3 has a message of its own that a reader never sees.
-    fn probe(&self) -> io::Result<()> {
+    fn send_probe(&self) -> io::Result<()> {
         if self.socket.as_simulated().is_some() {
             return Ok(());
         }

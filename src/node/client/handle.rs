@@ -227,6 +227,11 @@ impl Client {
         if state.connection.unsent_bytes() == 0 {
             return if state.connection.wants_changes() { Flushed::More } else { Flushed::Done };
         }
+        state.is_writing = true;
+        if state.connection.disconnect.is_client_gone {
+            drop(state);
+            return self.finish_write(Err(ErrorKind::BrokenPipe.into()), 0);
+        }
         let can_block = matches!(state.driver, Driver::Blocking { .. });
         let connection = &mut state.connection;
         let is_short =
@@ -239,7 +244,6 @@ impl Client {
         if connection.awaits_receipt() {
             connection.with_pops(|pops, view| receipts::before_write(self, pops, view));
         }
-        state.is_writing = true;
         drop(state);
         self.finish_write(write(&self.socket, buffer), buffer.len())
     }
@@ -286,7 +290,8 @@ impl Client {
             Err(ErrorKind::Interrupted) => {}
             Err(kind) => {
                 connection.on_socket_error(kind);
-                connection.abort();
+                connection.lose_client(kind);
+                connection.discard_output();
             }
         }
         connection.set_tls_buffer_bytes(self.socket.buffered_bytes());
@@ -317,12 +322,21 @@ impl Client {
         if self.with_connection(|it| it.is_closed()) { self.abort() } else { self.wake() }
     }
 
-    /// Returns whether the socket has failed. Only one call can see each error.
-    pub fn take_socket_error(&self) -> bool {
-        self.socket
-            .take_error()
-            .inspect(|error| receipts::socket_failed(self, error.kind()))
-            .is_some()
+    /// Acts on the socket's error, if it has one. Only one call can see each error.
+    pub fn check_socket(&self) {
+        if let Some(error) = self.socket.take_error() {
+            self.socket_failed(error.kind());
+        }
+    }
+
+    /// Call it with every error that is taken from the socket outside a write.
+    pub fn socket_failed(&self, kind: ErrorKind) {
+        receipts::socket_failed(self, kind);
+        self.with_connection(|connection| {
+            connection.meter().set_time(clock::now());
+            connection.lose_client(kind);
+        });
+        self.wake_or_abort();
     }
 
     /// Closes the connection without sending the remaining replies.

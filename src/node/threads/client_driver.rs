@@ -12,7 +12,6 @@ use crate::node::client::read_ahead::ReadAheadStatus;
 use crate::node::client::{Client, ClientSocket, DriverAction, PollQueue, Submission, TurnReport};
 use crate::node::context::Node;
 use crate::node::ext::blocking;
-use crate::node::ext::redelivery::receipts;
 use crate::node::ext::sentinel::topology;
 use crate::node::probe::{Observation, Submitted};
 use crate::node::services::auth;
@@ -125,7 +124,7 @@ fn describe_turn(client: &Client, report: &TurnReport, requests: &[Submission]) 
 /// Call it after [`Next::Wait`]. See [`Client::read_ahead`].
 pub fn read_ahead(node: &Node, client: &Client, scratch: &mut [u8]) -> ReadAheadStatus {
     let status = client.read_ahead(scratch, clock::now()).unwrap_or_else(|error| {
-        abort_failed(node, client, &error);
+        read_failed(node, client, &error);
         ReadAheadStatus::Idle
     });
     if status == ReadAheadStatus::More {
@@ -188,21 +187,29 @@ pub fn abort_stalled(client: &Client) {
     client.abort();
 }
 
-/// Disconnects a client whose socket has failed. That is ordinary, unless TLS reports it.
-pub fn abort_failed(node: &Node, client: &Client, error: &io::Error) {
+/// A read has failed. That is ordinary, unless TLS reports it.
+pub fn read_failed(node: &Node, client: &Client, error: &io::Error) {
     if error.kind() == ErrorKind::InvalidData
         && let Some(times) = node.client_warnings.count("TLS has failed", clock::now())
     {
         let address = client.address;
         log::warn!("closing the connection of client {address} times={times}: TLS failed: {error}");
     }
-    receipts::socket_failed(client, error.kind());
-    client.abort();
+    client.socket_failed(error.kind());
 }
 
 /// Releases everything that the server holds for a client.
 pub fn close(node: &Arc<Node>, client: &Arc<Client>) {
     client.remove_driver();
+    if let count @ 1.. = client.with_connection(|it| it.disconnect.dropped_writes)
+        && let Some(times) = node.client_warnings.count("writes are dropped", clock::now())
+    {
+        log::info!(
+            "the connection of client {} has ended times={times}: at least {count} writes that it \
+             had sent were not executed",
+            client.address
+        );
+    }
     socket_buffers::release(node, client);
     blocking::leave(node, client.id);
     node.server.update(|server| node.pollers.hang_up(server, client.id));

@@ -111,7 +111,7 @@ impl Entry {
                     client.with_connection(Connection::read_timed_out);
                 }
                 ErrorKind::WouldBlock => self.is_readable = false,
-                _ => client_driver::abort_failed(node, client, &error),
+                _ => client_driver::read_failed(node, client, &error),
             },
         }
     }
@@ -127,7 +127,7 @@ impl Entry {
             ReadAheadStatus::Drained => self.is_readable = false,
             ReadAheadStatus::Postponed(time) => self.read_ahead_at = Some(time),
             ReadAheadStatus::More => {
-                self.client.abort_if_gone();
+                self.client.check_presence();
                 return true;
             }
         }
@@ -236,7 +236,7 @@ impl Poller {
     pub fn take_socket_event(&mut self, id: ClientId, is_readable: bool, is_read_closed: bool) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if is_read_closed {
-            entry.client.abort_if_gone();
+            entry.client.check_presence();
         }
         entry.is_read_closed |= is_read_closed;
         entry.is_readable |= is_readable || entry.is_read_closed;

@@ -134,7 +134,7 @@ impl Input {
             }
         };
         wakeups.wait_timeout(timeout.min(HALF_CLOSED_CHECK_INTERVAL));
-        client.abort_if_gone();
+        client.check_presence();
     }
 
     /// Blocks until bytes arrive, the input ends, or the deadline passes.
@@ -175,7 +175,7 @@ impl Input {
                     client.with_connection(Connection::read_timed_out);
                 }
             }
-            Err(error) => client_driver::abort_failed(node, client, &error),
+            Err(error) => client_driver::read_failed(node, client, &error),
         }
     }
 }

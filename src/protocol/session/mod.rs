@@ -27,7 +27,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::request::Watch;
-use crate::protocol::commands::{self, Invocation, ReplyMode, ScriptCache};
+use crate::protocol::commands::{self, AclCategory, CommandId, Invocation, ReplyMode, ScriptCache};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply};
 use crate::protocol::wire::parser::{Decoded, DecodedKind};
 use crate::protocol::wire::{CloseReason, Framing, Parser};
@@ -337,6 +337,16 @@ impl Session {
     /// Whether the queued commands and watched keys take more than `small_bytes`.
     pub(crate) fn has_large_transaction(&self, small_bytes: usize) -> bool {
         self.transaction.held_bytes() > small_bytes
+    }
+
+    /// Drops the complete requests that have not been parsed. Returns how many of them may write.
+    pub(crate) fn skip_requests(&mut self) -> usize {
+        let may_write = |decoded: &Decoded| {
+            let DecodedKind::Arguments(words) = &decoded.what else { return false };
+            let categories = CommandId::find(&words[0]).map_or(&[][..], CommandId::categories);
+            categories.iter().any(|it| matches!(it, AclCategory::Write | AclCategory::Scripting))
+        };
+        std::iter::from_fn(|| self.parser.decode_next()).filter(may_write).count()
     }
 
     /// Ends the input, and frees the partial request and the transaction.

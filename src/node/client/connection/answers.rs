@@ -84,6 +84,13 @@ impl Connection {
                 reply = Reply::error(OUT_OF_MEMORY);
             }
             self.pipeline.observe_reply(&reply);
+            if self.pipeline.is_withholding
+                && reply.as_refused().is_some()
+                && self.replies.is_write(slot)
+            {
+                let merged = self.replies.last_merged_into(slot).0 - slot.0;
+                self.disconnect.dropped_writes += 1 + merged as usize;
+            }
         }
         self.on_reply(slot, &reply);
         self.replies.fill(slot, reply);

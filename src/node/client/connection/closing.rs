@@ -134,7 +134,7 @@ impl Connection {
         self.protocol_error = Some(why.into());
     }
 
-    /// The socket has failed. All replies are dropped.
+    /// Ends the connection at once. All replies and all input are dropped.
     pub fn abort(&mut self) {
         self.phase = Phase::Closed;
         self.access.registration = None;

@@ -112,7 +112,8 @@ impl Connection {
     /// The driver begins a turn, in which it may have received input.
     pub(super) fn on_turn(&mut self, has_input: bool) {
         self.ext.pubsub.is_publishing = false;
-        if has_input && self.ext.redelivery.has_in_transit() {
+        // What is read from a closed socket does not show that a reply has arrived.
+        if has_input && self.ext.redelivery.has_in_transit() && !self.disconnect.is_client_gone {
             self.ext.redelivery.observe_input(&self.session);
         }
     }
@@ -125,6 +126,9 @@ impl Connection {
     ) -> Result<Annotations, Reply> {
         let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
         self.ext.sentinel.has_written = true;
+        if proposal.statements().iter().any(Statement::takes_job_or_lock) {
+            self.disconnect.last_taking_slot = Some(slot);
+        }
         let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
         let is_held = self.ext.redelivery.is_enabled && proposal.pops();
         let hold = if is_held { self.hold_pop(slot, proposal.statements())? } else { None };

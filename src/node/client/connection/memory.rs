@@ -466,8 +466,7 @@ impl Connection {
     fn update_account(&mut self) {
         // A feed goes on after the end of the input, and still needs reservations.
         if self.phase != Phase::Open && !self.has_feed() {
-            self.session.discard_input();
-            self.memory.read_ahead.clear();
+            self.discard_input();
             (self.memory.paused, self.memory.refuse_at) = (None, None);
             self.memory.is_finishing = false;
             self.memory.account.stop_waiting();

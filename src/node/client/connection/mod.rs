@@ -10,13 +10,14 @@
 //! phases:
 //!
 //! ```text
-//! Open ──▶ Draining ──▶ Lingering ──▶ Closed        (an I/O error leads straight to Closed)
+//! Open ──▶ Draining ──▶ Lingering ──▶ Closed        (an abort leads straight to Closed)
 //! ```
 //!
 //! A read or write on an [ordinary](Connection::is_ordinary) connection passes `requests.rs` and
 //! `answers.rs`. Every other request goes through `routing.rs`, and `blocked.rs` decides when the
 //! next one may be parsed. Every request needs its user's rights (`rights.rs`, `login.rs`,
-//! `confirm.rs`) and memory (`memory.rs`, `read_ahead.rs`). `closing.rs` ends a connection.
+//! `confirm.rs`) and memory (`memory.rs`, `read_ahead.rs`). `closing.rs` ends a connection,
+//! and `disconnect.rs` handles the input of a client that has not waited for its replies.
 //!
 //! Each feature keeps its own state in the field `ext`, as [`features`] describes. A plain read or
 //! write only tests that they are idle, and never enters `listening.rs` or `waiting.rs`.
@@ -25,6 +26,7 @@ pub mod answers;
 mod blocked;
 mod closing;
 mod confirm;
+mod disconnect;
 pub mod features;
 mod listening;
 mod local_steps;
@@ -49,6 +51,7 @@ use std::time::{Duration, Instant};
 use self::answers::SlowRead;
 use self::blocked::Blocked;
 pub use self::closing::Close;
+use self::disconnect::Disconnect;
 use self::features::Features;
 pub use self::features::View;
 use self::memory::MemoryUse;
@@ -128,6 +131,7 @@ pub struct Connection {
     phase: Phase,
     blocked: Option<Blocked>,
     pipeline: Pipeline,
+    pub disconnect: Disconnect,
     access: AccessState,
     memory: MemoryUse,
     ext: Features,
@@ -188,6 +192,7 @@ impl Connection {
             phase: Phase::Open,
             blocked: None,
             pipeline: Pipeline::default(),
+            disconnect: Disconnect::default(),
             settings: Arc::clone(settings),
             followed_generation: None,
             is_excluded: false,
@@ -249,15 +254,15 @@ impl Connection {
         action
     }
 
-    /// Whether a read or write can go straight to the gateway: the connection's user is settled,
-    /// and it has no feed, no refused pipeline and no request that holds up the next one.
+    /// Whether a read or write can go straight to the gateway: the connection has a client and a
+    /// settled user, and no feed, no refused pipeline and no request that holds up the next one.
     fn is_ordinary(&self) -> bool {
         self.phase == Phase::Open
             && self.access.is_settled
             && self.ext.feed.is_none()
             && self.blocked.is_none()
             && self.pipeline.refusal.is_none()
-            && !(self.pipeline.has_ended || self.is_excluded)
+            && !(self.pipeline.has_ended || self.is_excluded || self.disconnect.is_client_gone)
     }
 
     /// Gives the session the server's current users, cluster version and settings.
@@ -338,6 +343,11 @@ impl Connection {
         if self.phase == (Phase::Draining { then_linger: false }) && self.is_drained() {
             self.phase = Phase::Closed;
         }
+    }
+
+    /// The output cannot be sent.
+    pub fn discard_output(&mut self) {
+        self.replies.output = self.replies.output.empty();
     }
 
     /// Publishes the finished requests and the memory held. Call it after each change.

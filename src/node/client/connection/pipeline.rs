@@ -68,11 +68,19 @@ impl Pipeline {
 impl Connection {
     /// The reply to `request`, if it must not be executed.
     pub(super) fn refuse_request(&mut self, request: &ClientRequest) -> Option<Reply> {
+        if self.disconnect.is_client_gone
+            && let Some(reply) = self.reply_without_client(request)
+        {
+            return Some(reply);
+        }
         let refusal = match &self.pipeline.refusal {
             Some(refusal) => Reply::from(refusal.clone()),
             None if is_served_while_excluded(request) => return None,
             None => self.session.exclusion_reply()?,
         };
+        if let (ClientRequest::Write(write), Some(_)) = (request, &self.pipeline.refusal) {
+            self.disconnect.dropped_writes += write.statements().len();
+        }
         match request {
             ClientRequest::Server(ServerCommand::Introspect(_)) | ClientRequest::Quit => {
                 return None;
@@ -159,6 +167,7 @@ impl Connection {
         (pipeline.is_withholding, pipeline.close_at) = (false, None);
         if !self.session.has_partial_request() && !self.session.is_in_transaction() {
             (pipeline.refusal, pipeline.has_ended) = (None, true);
+            self.disconnect.dropped_writes = 0; // the client is there to read the refusals
             self.close_if(self.ext.sentinel.after_refusal(self, self.is_excluded));
         }
         true

@@ -36,7 +36,7 @@ const DISCARDED_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
 #[derive(Default)]
 pub struct ReadAhead {
-    chunks: VecDeque<Vec<u8>>,
+    pub(super) chunks: VecDeque<Vec<u8>>,
     pub bytes: usize,
     /// The input ends after `chunks`. The driver reads that end again when its turn has come.
     pub has_ended: bool,

@@ -20,14 +20,14 @@ pub fn abort_if_waiter_is_gone(client: &Client) {
         let has_ended = is_read_closed || connection.has_read_end_of_input();
         connection.with_wait(|wait, _| (has_ended && wait.is_blocked).then(|| wait.half_close()))?
     });
-    let is_gone = match half_close {
-        None => false,
-        Some(HalfClose::IsGone) => true,
-        Some(HalfClose::Probe) => client.fails_probe() || client.take_socket_error(),
-        Some(HalfClose::IsProbed) => client.take_socket_error(),
-    };
-    if is_gone {
-        client.abort();
+    match half_close {
+        None => {}
+        Some(HalfClose::IsGone) => client.abort(),
+        Some(HalfClose::Probe) => {
+            client.probe();
+            client.check_socket();
+        }
+        Some(HalfClose::IsProbed) => client.check_socket(),
     }
 }
 

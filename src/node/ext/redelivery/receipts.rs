@@ -73,7 +73,7 @@ fn inspect(client: &Client, pops: &mut Pops, is_writing: bool, now: Instant) {
     }
 }
 
-/// Call it with every error that is taken from the socket outside a write, before `abort`.
+/// An error was taken from the socket outside a write. Call it before the connection is closed.
 pub fn socket_failed(client: &Client, kind: ErrorKind) {
     let has_pops = client.with_connection(|connection| {
         connection.on_socket_error(kind);

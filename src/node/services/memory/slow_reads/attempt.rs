@@ -180,9 +180,9 @@ impl Attempt {
         let level = LEVEL_VISITS_MAX.partition_point(|max| *max < visits).max(self.level.get());
         let may_be_gone = self.may_client_be_gone();
         if may_be_gone {
-            self.client.abort_if_closed();
+            self.client.check_whether_closed();
         }
-        if self.client.with_connection(|it| it.is_closed()) {
+        if self.client.with_connection(|it| it.is_closed() || it.disconnect.is_client_gone) {
             Err(Stop::ClientIsGone)
         } else if reads.must_drop_views.load(Relaxed) {
             Err(Stop::ViewIsTooOld)
