@@ -80,8 +80,10 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups, buffer: Vec<u8
         let now = Instant::now();
         let (next, report) =
             client_driver::advance(node, client, &mut received, now, &mut requests);
-        if report.is_publishing {
-            await_earlier_input(&node.clients, client); // ext::pubsub
+        // ext::pubsub
+        client.turns.end_parsing(report.is_subscribing);
+        if !requests.is_empty() {
+            await_earlier_input(&node.clients, report.follows, |other| other.id != client.id);
         }
         client_driver::submit(node, &mut requests);
         client.turns.end();
