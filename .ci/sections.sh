@@ -118,6 +118,7 @@ run_external_clients() {
 
 run_external_redis() {
     external redis/differential.py
+    external redis/ordering.py
     external redis/importing.py
     external redis/lookalikes.py
     external redis/dump.py
