@@ -36,9 +36,11 @@ impl Client {
 
     /// Finds out whether the client is gone, for a driver that is not reading.
     pub fn check_presence(&self) {
-        let probing = self.probing.lock();
-        self.check_socket();
-        drop(probing);
+        // A request that came before a reset is the receipt for a pop, so it must be read first.
+        if self.with_connection(|it| it.outlives_input() || !it.awaits_receipt()) {
+            let _probing = self.probing.lock();
+            self.check_socket();
+        }
         blocking::disconnects::abort_if_waiter_is_gone(self);
     }
 
