@@ -82,6 +82,10 @@ def batches_that_are_sent_and_closed(session):
         "with INFO": [it for push in PUSHES for it in (("INFO", "cpu"), push)],
         "transactions": [it for push in PUSHES for it in (("MULTI",), push, ("EXEC",))],
         "scripts": [("EVAL", PUSH_SCRIPT, 1, *push[1:]) for push in PUSHES],
+        "scripts with NX, as in BullMQ": [
+            ("EVAL", f"redis.call('SET', 'id', 1, 'NX') {PUSH_SCRIPT}", 1, *push[1:])
+            for push in PUSHES
+        ],
         "with QUIT": [*PUSHES, ("QUIT",), ("DEL", "jobs")],
         "before a blocking command": [*PUSHES, ("BLPOP", "none", 0), ("DEL", "jobs")],
     }

@@ -16,7 +16,7 @@ use parking_lot::RwLock;
 
 use crate::config::memory::Pool;
 use crate::kv;
-use crate::kv::commands::{is, takes_job_or_lock};
+use crate::kv::commands::takes_job_or_lock;
 use crate::kv::request::{ScriptCall, ScriptSource};
 use crate::kv::store::ScriptTable;
 use crate::kv::{StateMachine, StopReason};
@@ -122,7 +122,7 @@ impl AppliedScripts {
         // Between quotes, so that comments and variables do not count.
         let mut quoted =
             text.into_iter().flat_map(|it| it.split(|byte| matches!(byte, b'\'' | b'"')));
-        quoted.any(|word| is(word, "NX") || takes_job_or_lock(word))
+        quoted.any(takes_job_or_lock)
     }
 
     /// Leaves out a text that is stored, and fills in the limits on the store.
