@@ -49,6 +49,7 @@ chapters! {
     settings = "operate/settings.md",
     deployment = "operate/deployment.md",
     upgrading = "operate/upgrading.md",
+    releases = "operate/releases.md",
     backups = "operate/backups.md",
     monitoring = "operate/monitoring.md",
     inspecting = "operate/inspecting.md",
