@@ -76,7 +76,6 @@ const TITLES_NOT_RUN: &[Heading] = &[
     (README, "Run a cluster"),
     (SECURITY, "Security"),
     // `.ci/soak deployment` runs them.
-    (README, "With Docker"),
     (DEPLOYMENT, "Docker"),
     (DEPLOYMENT, "Compose"),
     (DEPLOYMENT, "Restore with Compose"),
