@@ -79,13 +79,13 @@ impl Raft {
         // An ack of the current number may have been sent before the read arrived.
         // Another leader could have been elected and completed a write in between.
         // Mutant: `read-joins-old-round`
-        let round = leader.heartbeat_seq.next();
-        let pending = UnconfirmedRead { read, index, round, asker: requester };
+        let seq = leader.heartbeat_seq.next();
+        let pending = UnconfirmedRead { read, index, round: seq, asker: requester };
         if self.is_confirmed(leader, &pending) {
             self.finish_read(&pending, ReadOutcome::Ready { read, index });
         } else if let Role::Leader(leader) = &mut self.role {
             assert!(
-                leader.reads.back().is_none_or(|last| last.round <= round && last.index <= index),
+                leader.reads.back().is_none_or(|last| last.round <= seq && last.index <= index),
                 "sequence numbers and read indexes never decrease along the queue"
             );
             leader.reads.push_back(pending);
@@ -111,11 +111,9 @@ impl Raft {
     /// overwritten. The requester counts as only one server, because it can be on the same side of
     /// the partition.
     fn is_confirmed(&self, leader: &Leader, read: &UnconfirmedRead) -> bool {
-        let UnconfirmedRead { index, round, asker: requester, .. } = *read;
+        let UnconfirmedRead { index, round: seq, asker: requester, .. } = *read;
         let has_acked = |server: ServerId| {
-            server == self.id
-                || server == requester
-                || leader.progress[&server].round_echoed >= round
+            server == self.id || server == requester || leader.progress[&server].round_echoed >= seq
         };
         // Mutant: `read-without-round`
         // Mutant: `asker-is-enough`
@@ -202,7 +200,7 @@ impl Leader {
 
     /// The sequence number for a message that is being built now. It advances here rather than when
     /// a read arrives, so that all reads that arrived in the meantime share the round.
-    pub(super) fn start_heartbeat_round(&mut self) -> HeartbeatSeq {
+    pub(super) fn heartbeat_seq_to_send(&mut self) -> HeartbeatSeq {
         self.heartbeat_seq = self.heartbeat_seq.max(self.seq_needed_by_reads());
         self.heartbeat_seq
     }

@@ -157,9 +157,9 @@ impl Raft {
         let needs_ack = self.needs_heartbeat_ack(leader, to);
 
         let Role::Leader(leader) = &mut self.role else { return None };
-        let round = if needs_ack { leader.start_heartbeat_round() } else { HeartbeatSeq::NONE };
+        let seq = if needs_ack { leader.heartbeat_seq_to_send() } else { HeartbeatSeq::NONE };
         let (term, leader_commit) = (self.current_term, self.commit_index);
-        let request = AppendEntries { term, prev, entries, leader_commit, round };
+        let request = AppendEntries { term, prev, entries, leader_commit, round: seq };
         leader.progress.get_mut(&to)?.request_sent(&request);
         Some(request)
     }

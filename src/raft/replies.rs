@@ -134,10 +134,11 @@ impl Raft {
             replies.push(Message::InstallSnapshotReply(reply));
         }
         if pending.append.is_some() || self.has_entries_to_ack(to) {
-            let PendingAppendReply { round, mismatch } = pending.append.take().unwrap_or_default();
+            let PendingAppendReply { round: seq, mismatch } =
+                pending.append.take().unwrap_or_default();
             let match_index = self.durable_match_index();
             self.acked_index = self.acked_index.max(match_index);
-            let reply = AppendEntriesReply { term, round, match_index, mismatch };
+            let reply = AppendEntriesReply { term, round: seq, match_index, mismatch };
             replies.push(Message::AppendEntriesReply(reply));
         }
         if pending != PendingReplies::default() {
