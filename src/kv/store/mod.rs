@@ -213,7 +213,7 @@ impl Store {
         if self.has_garbage() {
             self.garbage = Garbage::default();
         }
-        self.table.fold_patches();
+        self.table.fold_overlays();
         let mut removed = 0;
         if self.expiring() > 0 {
             removed = self.expire_until(entry, now_ms, removed_max);

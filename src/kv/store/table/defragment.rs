@@ -1,6 +1,6 @@
 //! Moves rows and their values to new allocations, so that the allocator can free sparse pages.
 //!
-//! That also folds the patches of the leaves.
+//! That also folds the overlays of the leaves.
 //!
 //! No content or counted size changes. Shared memory is skipped, because the original would remain
 //! beside the copy. The table may change between two steps, and a pass then misses some values.

@@ -1,9 +1,10 @@
 //! A *leaf* holds a few [rows](super::row): their bytes in one buffer, and what is large beside it.
 //!
-//! A clone shares the buffer. While it does, a written row goes into a *patch*, which is a second
-//! buffer with only the rows that differ. Otherwise a few scattered writes during a snapshot would
-//! copy most of the store. The first write after the clone is gone *folds* the patch into the
-//! buffer. [Later entries](super::patches) fold the patches of the leaves that nobody writes to.
+//! A clone shares the buffer. While it does, a written row goes into an *overlay*, which is a
+//! second buffer with only the rows that differ. Otherwise a few scattered writes during a snapshot
+//! would copy most of the store. The first write after the clone is gone *folds* the overlay into
+//! the buffer. [Later entries](super::overlays) fold the overlays of the leaves that nobody writes
+//! to.
 
 use std::hint::black_box;
 use std::ops::Range;
@@ -19,14 +20,14 @@ use crate::kv::store::value::{Found, Value, Versioned};
 
 /// One more written row makes the leaf copy its buffer. This bounds the memory that no limit
 /// counts.
-const PATCH_ROWS_MAX: usize = LEAF_ROWS / 4;
+const OVERLAY_ROWS_MAX: usize = LEAF_ROWS / 4;
 
 /// Up to [`LEAF_ROWS`] rows.
 #[derive(Debug, Default)]
 pub(super) struct Leaf {
     packed: Packed,
     /// Its rows replace those of `packed`.
-    patch: Option<Box<Packed>>,
+    overlay: Option<Box<Packed>>,
     /// The bits [`key_bit`] and [`value_bit`] are set for what is large.
     large_bits: u32,
     /// One item for each bit that is set, in the order of the bits.
@@ -86,8 +87,8 @@ impl Leaf {
     /// The bytes of a row, which are empty only if it does not exist.
     #[inline]
     pub(super) fn packed(&self, at: usize) -> &[u8] {
-        match &self.patch {
-            Some(patch) if patch.has(at) => patch.row(at),
+        match &self.overlay {
+            Some(overlay) if overlay.has(at) => overlay.row(at),
             _ => self.packed.row(at),
         }
     }
@@ -104,10 +105,10 @@ impl Leaf {
         self.packed.is_shared()
     }
 
-    /// Whether a write would create a patch.
+    /// Whether a write would create an overlay.
     #[inline]
-    pub(super) fn needs_patch(&self) -> bool {
-        self.patch.is_none() && self.is_shared()
+    pub(super) fn needs_overlay(&self) -> bool {
+        self.overlay.is_none() && self.is_shared()
     }
 
     pub(super) fn unpacked(&self, at: usize) -> &(Bytes, Versioned) {
@@ -181,7 +182,7 @@ impl Leaf {
         self.replace_large(value_bit(at), row.value)
     }
 
-    /// A copy with a buffer of its own and no patch, and the number of bytes in that buffer.
+    /// A copy with a buffer of its own and no overlay, and the number of bytes in that buffer.
     pub(super) fn reallocated(&self) -> (Leaf, usize) {
         let mut copy = self.clone();
         copy.packed.reallocate(self.packed.len());
@@ -192,30 +193,31 @@ impl Leaf {
     /// Replaces a part of row `at` with these pieces.
     #[inline]
     fn splice<const N: usize>(&mut self, at: usize, part: Range<usize>, pieces: [&[u8]; N]) {
-        let is_plain = self.patch.is_none() && !self.is_shared();
+        let is_plain = self.overlay.is_none() && !self.is_shared();
         let packed = if is_plain { &mut self.packed } else { self.buffer_to_write(at) };
         packed.splice(at, part, pieces);
     }
 
-    /// The patch, with a copy of row `at`, or else the buffer after folding.
+    /// The overlay, with a copy of row `at`, or else the buffer after folding.
     fn buffer_to_write(&mut self, at: usize) -> &mut Packed {
-        let is_full = |patch: &Packed| !patch.has(at) && patch.rows().count() == PATCH_ROWS_MAX;
-        if !self.is_shared() || self.patch.as_deref().is_some_and(is_full) {
+        let is_full =
+            |overlay: &Packed| !overlay.has(at) && overlay.rows().count() == OVERLAY_ROWS_MAX;
+        if !self.is_shared() || self.overlay.as_deref().is_some_and(is_full) {
             self.fold();
             return &mut self.packed;
         }
-        let patch = self.patch.get_or_insert_default();
-        if !patch.has(at) {
-            patch.splice(at, 0..0, [self.packed.row(at)]);
+        let overlay = self.overlay.get_or_insert_default();
+        if !overlay.has(at) {
+            overlay.splice(at, 0..0, [self.packed.row(at)]);
         }
-        patch
+        overlay
     }
 
     #[inline]
     pub(super) fn fold(&mut self) {
-        let Some(patch) = self.patch.take() else { return };
-        for at in patch.rows() {
-            self.packed.splice(at, 0..self.packed.row(at).len(), [patch.row(at)]);
+        let Some(overlay) = self.overlay.take() else { return };
+        for at in overlay.rows() {
+            self.packed.splice(at, 0..self.packed.row(at).len(), [overlay.row(at)]);
         }
     }
 
@@ -257,8 +259,8 @@ impl Leaf {
 
 impl Clone for Leaf {
     fn clone(&self) -> Leaf {
-        let Leaf { packed, patch, large_bits, large, .. } = self;
-        let (packed, patch, large) = (packed.clone(), patch.clone(), large.clone());
-        Leaf { packed, patch, large_bits: *large_bits, large, unpacked: OnceLock::new() }
+        let Leaf { packed, overlay, large_bits, large, .. } = self;
+        let (packed, overlay, large) = (packed.clone(), overlay.clone(), large.clone());
+        Leaf { packed, overlay, large_bits: *large_bits, large, unpacked: OnceLock::new() }
     }
 }

@@ -26,8 +26,8 @@
 mod defragment;
 mod leaf;
 mod order;
+mod overlays;
 mod packed;
-mod patches;
 mod prefetch;
 mod row;
 mod search;
@@ -46,8 +46,8 @@ use crate::kv::bytes::Bytes;
 use crate::kv::digest;
 use leaf::Leaf;
 use order::Position;
+use overlays::OverlaidLeaves;
 use packed::LEAF_ROWS;
-use patches::PatchedLeaves;
 use tree::Tree;
 
 pub(crate) use defragment::DefragmentCursor;
@@ -309,7 +309,7 @@ struct Rows {
     /// Every branch but the last is full, and none is empty.
     branches: Vec<Arc<Branch>>,
     len: RowNumber,
-    patched: PatchedLeaves,
+    overlaid: OverlaidLeaves,
 }
 
 /// Every leaf is full, except the last leaf of the last branch.
@@ -376,8 +376,8 @@ impl Rows {
         let branch = Arc::make_mut(&mut self.branches[row / BRANCH_ROWS]);
         let leaf = Arc::make_mut(branch[row / LEAF_ROWS % BRANCH_LEAVES].get_or_insert_default());
         leaf.drop_unpacked();
-        if leaf.needs_patch() {
-            self.patched.add(row / LEAF_ROWS, (self.len as usize).div_ceil(LEAF_ROWS));
+        if leaf.needs_overlay() {
+            self.overlaid.add(row / LEAF_ROWS, (self.len as usize).div_ceil(LEAF_ROWS));
         }
         (leaf, row % LEAF_ROWS)
     }

@@ -138,7 +138,7 @@ fn the_table_behaves_like_an_ordered_map() {
                 pair.table.take_index(abandoned.table);
             }
             7..27 => pair.table.defragment(&mut cursor),
-            27..47 => pair.table.fold_patches(),
+            27..47 => pair.table.fold_overlays(),
             _ => {}
         }
         if step % 500 == 0 {
@@ -207,37 +207,37 @@ fn a_write_under_a_view_copies_only_its_row_until_the_view_is_gone() {
     assert_eq!((moved(&pair), moved(&view)), (4, 0));
     drop(view);
     put(&mut pair, 15);
-    assert_eq!(moved(&pair), 0, "the patch is folded into the old buffer");
+    assert_eq!(moved(&pair), 0, "the overlay is folded into the old buffer");
 
     let view = pair.clone();
     (0..5).for_each(|key| put(&mut pair, key));
-    assert_eq!((moved(&pair), moved(&view)), (16, 0), "a patch stays small");
+    assert_eq!((moved(&pair), moved(&view)), (16, 0), "an overlay stays small");
 }
 
 #[test]
-fn patches_are_folded_without_a_write_once_their_clone_is_gone() {
+fn overlays_are_folded_without_a_write_once_their_clone_is_gone() {
     let mut pair = Pair::default();
     let put = |pair: &mut Pair, key: u32| pair.put(&key.to_be_bytes(), vec![], 1, None);
-    let patch_each_leaf = |pair: &mut Pair| (0..1600).step_by(16).for_each(|key| put(pair, key));
+    let overlay_each_leaf = |pair: &mut Pair| (0..1600).step_by(16).for_each(|key| put(pair, key));
     (0..1600).for_each(|key| put(&mut pair, key));
     let addresses =
         |pair: &Pair| Vec::from_iter((0..1600).map(|it| pair.table.rows.key(it).as_ptr()));
     let before = addresses(&pair);
-    let patches_after_folding = |pair: &mut Pair| {
-        pair.table.fold_patches();
+    let overlays_after_folding = |pair: &mut Pair| {
+        pair.table.fold_overlays();
         iter::zip(addresses(pair), &before).filter(|it| it.0 != *it.1).count()
     };
 
     let checkpoint = pair.clone();
-    patch_each_leaf(&mut pair);
+    overlay_each_leaf(&mut pair);
     drop(checkpoint);
-    assert_eq!(patches_after_folding(&mut pair), 0, "those of one entry are folded at once");
+    assert_eq!(overlays_after_folding(&mut pair), 0, "those of one entry are folded at once");
 
     let view = pair.clone();
-    patch_each_leaf(&mut pair);
-    assert_eq!(patches_after_folding(&mut pair), 100);
+    overlay_each_leaf(&mut pair);
+    assert_eq!(overlays_after_folding(&mut pair), 100);
     drop(view);
-    assert_eq!([(); 2].map(|()| patches_after_folding(&mut pair)), [36, 0]);
+    assert_eq!([(); 2].map(|()| overlays_after_folding(&mut pair)), [36, 0]);
 }
 
 /// The members of a cluster compare charges, so these are the numbers of release 0.1.5.

@@ -37,13 +37,13 @@ impl Table {
     }
 
     /// Takes over the hash index of another table, and corrects it for the rows that differ. That
-    /// is quick if this table is a recent clone of the other. It takes the list of patches too.
+    /// is quick if this table is a recent clone of the other. It takes the list of overlays too.
     pub(in crate::kv::store) fn take_index(&mut self, mut other: Table) {
         if !other.is_indexed() {
             return;
         }
         self.index = other.index;
-        self.rows.patched = std::mem::take(&mut other.rows.patched);
+        self.rows.overlaid = std::mem::take(&mut other.rows.overlaid);
         for row in self.rows.not_shared_with(&other.rows) {
             let [old, new] =
                 [&other.rows, &self.rows].map(|it| (row < it.len()).then(|| it.key(row)));

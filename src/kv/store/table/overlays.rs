@@ -1,25 +1,25 @@
-//! Finds the patches of the [leaves](super::leaf) again, to fold them when their clone is gone.
+//! Finds the overlays of the [leaves](super::leaf) again, to fold them when their clone is gone.
 //!
-//! No limit counts a patch. A script that writes many keys makes a clone, so scripts alone would
-//! leave a patch in most leaves.
+//! No limit counts an overlay. A script that writes many keys makes a clone, so scripts alone would
+//! leave an overlay in most leaves.
 
 use triomphe::Arc;
 
 use super::{BRANCH_LEAVES, Rows, Table};
 
-/// Each entry folds the patches of the entry before it, and this many older ones.
-const OLD_PATCHES_PER_ENTRY: usize = 64;
+/// Each entry folds the overlays of the entry before it, and this many older ones.
+const OLD_OVERLAYS_PER_ENTRY: usize = 64;
 
-/// The leaves that may have a patch. The defragmenter finds any others.
+/// The leaves that may have an overlay. The defragmenter finds any others.
 #[derive(Debug, Default)]
-pub(super) struct PatchedLeaves {
+pub(super) struct OverlaidLeaves {
     /// The newest is last.
     numbers: Vec<u32>,
     /// How many of them were left when the current entry began.
     old_count: usize,
 }
 
-impl PatchedLeaves {
+impl OverlaidLeaves {
     /// While clones overlap, nothing is folded, and a leaf can be added many times.
     pub(super) fn add(&mut self, number: usize, leaf_count: usize) {
         if self.numbers.len() < leaf_count {
@@ -29,31 +29,31 @@ impl PatchedLeaves {
 }
 
 /// Copying the list would make a clone slow.
-impl Clone for PatchedLeaves {
-    fn clone(&self) -> PatchedLeaves {
-        PatchedLeaves::default()
+impl Clone for OverlaidLeaves {
+    fn clone(&self) -> OverlaidLeaves {
+        OverlaidLeaves::default()
     }
 }
 
 impl Table {
     /// To be called between entries. It changes no content.
     #[inline]
-    pub(in crate::kv::store) fn fold_patches(&mut self) {
-        if !self.rows.patched.numbers.is_empty() {
-            self.rows.fold_patches();
+    pub(in crate::kv::store) fn fold_overlays(&mut self) {
+        if !self.rows.overlaid.numbers.is_empty() {
+            self.rows.fold_overlays();
         }
     }
 }
 
 impl Rows {
-    fn fold_patches(&mut self) {
-        let kept = self.patched.old_count.saturating_sub(OLD_PATCHES_PER_ENTRY);
-        while let Some(&number) = self.patched.numbers[kept..].last()
+    fn fold_overlays(&mut self) {
+        let kept = self.overlaid.old_count.saturating_sub(OLD_OVERLAYS_PER_ENTRY);
+        while let Some(&number) = self.overlaid.numbers[kept..].last()
             && self.fold_leaf(number as usize).is_some()
         {
-            self.patched.numbers.pop();
+            self.overlaid.numbers.pop();
         }
-        self.patched.old_count = self.patched.numbers.len();
+        self.overlaid.old_count = self.overlaid.numbers.len();
     }
 
     /// Returns `None` if a clone still uses the leaf. The leaf may no longer exist.
