@@ -1,8 +1,8 @@
 //! How much memory one key takes.
 //!
 //! The figure is computed from the contents, with averages for what depends on history: how full
-//! the nodes and hash tables are, and how far the allocator rounds up a leaf. The hash index is
-//! randomly seeded, so its exact size would differ between two runs of one simulation.
+//! the nodes and hash tables are, and how far the allocator rounds up a row group. The hash index
+//! is randomly seeded, so its exact size would differ between two runs of one simulation.
 
 use super::{NOMINAL_ELEMENT_BYTES, NOMINAL_KEY_BYTES, Store};
 

@@ -1,13 +1,13 @@
 //! Moves rows and their values to new allocations, so that the allocator can free sparse pages.
 //!
-//! That also folds the overlays of the leaves.
+//! That also folds the overlays of the row groups.
 //!
 //! No content or counted size changes. Shared memory is skipped, because the original would remain
 //! beside the copy. The table may change between two steps, and a pass then misses some values.
 
 use triomphe::Arc;
 
-use super::{BRANCH_LEAVES, LEAF_ROWS, Large, Table};
+use super::{BRANCH_GROUPS, GROUP_ROWS, Large, Table};
 use crate::kv::collections::Progress;
 
 /// Finding a value takes about as long as copying this much.
@@ -19,28 +19,28 @@ pub(crate) struct DefragmentCursor {
     /// The bytes copied so far, plus a charge for each visit.
     pub(crate) work_bytes: usize,
     pub(in crate::kv) store: usize,
-    leaf: usize,
+    group: usize,
     large: usize,
     collection: Progress,
 }
 
 impl Table {
-    /// Moves one leaf, long string or part of a collection, and advances the cursor.
+    /// Moves one row group, long string or part of a collection, and advances the cursor.
     pub(in crate::kv::store) fn defragment(&mut self, cursor: &mut DefragmentCursor) {
         cursor.work_bytes += VISIT_BYTES;
-        if cursor.leaf * LEAF_ROWS >= self.len() {
-            (cursor.store, cursor.leaf, cursor.large) = (cursor.store + 1, 0, 0);
-        } else if self.defragment_leaf(cursor).is_none() {
-            (cursor.leaf, cursor.large) = (cursor.leaf + 1, 0);
+        if cursor.group * GROUP_ROWS >= self.len() {
+            (cursor.store, cursor.group, cursor.large) = (cursor.store + 1, 0, 0);
+        } else if self.defragment_group(cursor).is_none() {
+            (cursor.group, cursor.large) = (cursor.group + 1, 0);
         }
     }
 
-    /// Returns `None` if the leaf is complete or shared.
-    fn defragment_leaf(&mut self, cursor: &mut DefragmentCursor) -> Option<()> {
+    /// Returns `None` if the row group is complete or shared.
+    fn defragment_group(&mut self, cursor: &mut DefragmentCursor) -> Option<()> {
         let progress = std::mem::take(&mut cursor.collection);
-        let branch = Arc::get_mut(&mut self.rows.branches[cursor.leaf / BRANCH_LEAVES])?;
-        let leaf = branch[cursor.leaf % BRANCH_LEAVES].as_mut()?;
-        match Arc::get_mut(leaf)?.large.get_mut(cursor.large) {
+        let branch = Arc::get_mut(&mut self.rows.branches[cursor.group / BRANCH_GROUPS])?;
+        let group = branch[cursor.group % BRANCH_GROUPS].as_mut()?;
+        match Arc::get_mut(group)?.large.get_mut(cursor.large) {
             Some(Large::String(string)) => cursor.work_bytes += string.defragment(1),
             Some(Large::Patched(string)) => cursor.work_bytes += string.defragment(),
             Some(Large::Collection(collection)) => {
@@ -50,9 +50,9 @@ impl Table {
                 }
             }
             None => {
-                let (copy, bytes) = (!leaf.is_shared()).then(|| leaf.reallocated())?;
+                let (copy, bytes) = (!group.is_shared()).then(|| group.reallocated())?;
                 cursor.work_bytes += bytes;
-                *leaf = Arc::new(copy);
+                *group = Arc::new(copy);
                 return None;
             }
         }

@@ -8,12 +8,13 @@
 //! ```
 //!
 //! A key is stored once, in its row. Most requests name one key and need no order, so a hash index
-//! finds the row with three cache misses: the index slot, the leaf and the row's bytes. Lookups can
-//! also overlap their misses: a caller that knows the next keys prefetches them all at once.
+//! finds the row with three cache misses: the index slot, the row group and the row's bytes.
+//! Lookups can also overlap their misses: a caller that knows the next keys prefetches them all at
+//! once.
 //!
 //! Rows are dense: when a key is removed, the last row moves into the gap. Deleting keys therefore
-//! frees whole leaves, whichever keys they are. Row numbers depend on a server's history and are
-//! not part of the state. Tables are equal if they hold the same keys and values.
+//! frees whole row groups, whichever keys they are. Row numbers depend on a server's history and
+//! are not part of the state. Tables are equal if they hold the same keys and values.
 //!
 //! The rows and the three trees are copy-on-write. The hash index is not, so a clone has none and
 //! looks keys up in the order. That is fast enough for snapshots and slow queries. A clone that a
@@ -24,12 +25,12 @@
 //! reused.
 
 mod defragment;
-mod leaf;
 mod order;
 mod overlays;
 mod packed;
 mod prefetch;
 mod row;
+mod row_group;
 mod search;
 mod tree;
 mod whole;
@@ -44,10 +45,10 @@ use super::StoredDeadline;
 use super::value::Versioned;
 use crate::kv::bytes::Bytes;
 use crate::kv::digest;
-use leaf::Leaf;
 use order::Position;
-use overlays::OverlaidLeaves;
-use packed::LEAF_ROWS;
+use overlays::OverlaidGroups;
+use packed::GROUP_ROWS;
+use row_group::RowGroup;
 use tree::Tree;
 
 pub(crate) use defragment::DefragmentCursor;
@@ -56,10 +57,10 @@ pub(super) use row::{NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader};
 pub(super) use row::{collection_digest, finish_hash, pair_digest};
 
 /// A clone increments one reference count per branch, and the first write to a branch after that
-/// increments one per leaf.
-const BRANCH_LEAVES: usize = 256;
+/// increments one per row group.
+const BRANCH_GROUPS: usize = 256;
 
-const BRANCH_ROWS: usize = LEAF_ROWS * BRANCH_LEAVES;
+const BRANCH_ROWS: usize = GROUP_ROWS * BRANCH_GROUPS;
 
 /// The position of a row. Removing any key may change it.
 pub(super) type RowNumber = u32;
@@ -97,10 +98,10 @@ impl Table {
         self.rows.get(row)
     }
 
-    /// A copy of a row that lives until the next write to its leaf.
+    /// A copy of a row that lives until the next write to its row group.
     pub(super) fn unpacked(&self, row: RowNumber) -> &(Bytes, Versioned) {
-        let (leaf, at) = self.rows.leaf(row);
-        leaf.unpacked(at)
+        let (group, at) = self.rows.group(row);
+        group.unpacked(at)
     }
 
     pub(super) fn row_of(&self, key: &[u8]) -> Option<RowNumber> {
@@ -145,18 +146,18 @@ impl Table {
         if self.expiring > 0 || header.deadline.is_some() {
             self.move_deadline(row, self.get(row).found.deadline, header.deadline);
         }
-        let (leaf, at) = self.rows.leaf_mut(row);
+        let (group, at) = self.rows.group_mut(row);
         let Some(value) = value else {
-            leaf.set_header(at, header);
+            group.set_header(at, header);
             return None;
         };
-        leaf.set(at, header, value)
+        group.set(at, header, value)
     }
 
     /// The value of a row, if it is large.
     pub(super) fn large_mut(&mut self, row: RowNumber) -> Option<&mut Large> {
-        let (leaf, at) = self.rows.leaf_mut(row);
-        leaf.large_value_mut(at)
+        let (group, at) = self.rows.group_mut(row);
+        group.large_value_mut(at)
     }
 
     /// Removes a row and moves the last row into the gap. Returns its value if it was large.
@@ -300,20 +301,20 @@ impl Clone for Index {
 
 /// A copy-on-write vector of rows that grows and shrinks at its end.
 ///
-/// It is a list of branches, each holding leaves, each holding rows. The list and the branches stay
-/// in the CPU cache, so finding a row costs two cache misses: its leaf and its bytes. A clone
-/// shares them all, and the first write to a shared row copies its branch and its leaf, but not the
-/// bytes of the other rows.
+/// It is a list of branches, each holding row groups, each holding rows. The list and the branches
+/// stay in the CPU cache, so finding a row costs two cache misses: its row group and its bytes. A
+/// clone shares them all, and the first write to a shared row copies its branch and its row group,
+/// but not the bytes of the other rows.
 #[derive(Clone, Debug, Default)]
 struct Rows {
     /// Every branch but the last is full, and none is empty.
     branches: Vec<Arc<Branch>>,
     len: RowNumber,
-    overlaid: OverlaidLeaves,
+    overlaid: OverlaidGroups,
 }
 
-/// Every leaf is full, except the last leaf of the last branch.
-type Branch = [Option<Arc<Leaf>>; BRANCH_LEAVES];
+/// Every row group is full, except the last row group of the last branch.
+type Branch = [Option<Arc<RowGroup>>; BRANCH_GROUPS];
 
 impl Rows {
     fn len(&self) -> RowNumber {
@@ -322,14 +323,14 @@ impl Rows {
 
     #[inline]
     fn key(&self, row: RowNumber) -> &[u8] {
-        let (leaf, at) = self.leaf(row);
-        leaf.key(at).get()
+        let (group, at) = self.group(row);
+        group.key(at).get()
     }
 
     #[inline]
     fn get(&self, row: RowNumber) -> Row<'_> {
-        let (leaf, at) = self.leaf(row);
-        leaf.get(at)
+        let (group, at) = self.group(row);
+        group.get(at)
     }
 
     fn push(&mut self, key: &[u8], header: RowHeader, value: NewValue<'_>) -> RowNumber {
@@ -338,48 +339,48 @@ impl Rows {
             self.branches.push(Arc::new(array::from_fn(|_| None)));
         }
         self.len = row.checked_add(1).expect("fewer than 2^32 keys fit in memory");
-        let (leaf, at) = self.leaf_mut(row);
-        leaf.push(at, key, header, value);
+        let (group, at) = self.group_mut(row);
+        group.push(at, key, header, value);
         row
     }
 
     /// Removes a row and moves the last one into the gap. Returns its value if it was large.
     fn swap_remove(&mut self, row: RowNumber) -> Option<Large> {
         self.len -= 1;
-        let (leaf, at) = self.leaf_mut(self.len);
-        let last = leaf.pop(at);
+        let (group, at) = self.group_mut(self.len);
+        let last = group.pop(at);
         let len = self.len as usize;
         if len.is_multiple_of(BRANCH_ROWS) {
             self.branches.pop();
-        } else if len.is_multiple_of(LEAF_ROWS) {
+        } else if len.is_multiple_of(GROUP_ROWS) {
             let branch = Arc::make_mut(&mut self.branches[len / BRANCH_ROWS]);
-            branch[len / LEAF_ROWS % BRANCH_LEAVES] = None;
+            branch[len / GROUP_ROWS % BRANCH_GROUPS] = None;
         }
         if row == self.len {
             return last.value;
         }
-        let (leaf, at) = self.leaf_mut(row);
-        leaf.replace(at, last)
+        let (group, at) = self.group_mut(row);
+        group.replace(at, last)
     }
 
-    /// The leaf of a row, and the row's position in it.
+    /// The row group of a row, and the row's position in it.
     #[inline]
-    fn leaf(&self, row: RowNumber) -> (&Arc<Leaf>, usize) {
+    fn group(&self, row: RowNumber) -> (&Arc<RowGroup>, usize) {
         let row = row as usize;
-        let leaf = &self.branches[row / BRANCH_ROWS][row / LEAF_ROWS % BRANCH_LEAVES];
-        (leaf.as_ref().expect("the row exists"), row % LEAF_ROWS)
+        let group = &self.branches[row / BRANCH_ROWS][row / GROUP_ROWS % BRANCH_GROUPS];
+        (group.as_ref().expect("the row exists"), row % GROUP_ROWS)
     }
 
-    /// Like `leaf`, after creating or unsharing the leaf and its branch as needed.
-    fn leaf_mut(&mut self, row: RowNumber) -> (&mut Leaf, usize) {
+    /// Like `group`, after creating or unsharing the row group and its branch as needed.
+    fn group_mut(&mut self, row: RowNumber) -> (&mut RowGroup, usize) {
         let row = row as usize;
         let branch = Arc::make_mut(&mut self.branches[row / BRANCH_ROWS]);
-        let leaf = Arc::make_mut(branch[row / LEAF_ROWS % BRANCH_LEAVES].get_or_insert_default());
-        leaf.drop_unpacked();
-        if leaf.needs_overlay() {
-            self.overlaid.add(row / LEAF_ROWS, (self.len as usize).div_ceil(LEAF_ROWS));
+        let group = Arc::make_mut(branch[row / GROUP_ROWS % BRANCH_GROUPS].get_or_insert_default());
+        group.drop_unpacked();
+        if group.needs_overlay() {
+            self.overlaid.add(row / GROUP_ROWS, (self.len as usize).div_ceil(GROUP_ROWS));
         }
-        (leaf, row % LEAF_ROWS)
+        (group, row % GROUP_ROWS)
     }
 }
 

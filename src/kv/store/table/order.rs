@@ -36,8 +36,8 @@ pub(super) struct Position(u64);
 
 impl Position {
     pub(super) fn of_row(row: RowNumber, rows: &Rows) -> Position {
-        let (leaf, at) = rows.leaf(row);
-        Position(leaf.scan_key(at).position())
+        let (group, at) = rows.group(row);
+        Position(group.scan_key(at).position())
     }
 }
 
@@ -69,8 +69,8 @@ impl Table {
     }
 
     pub(in crate::kv::store) fn scan_key(&self, row: RowNumber) -> ScanKey<'_> {
-        let (leaf, at) = self.rows.leaf(row);
-        leaf.scan_key(at)
+        let (group, at) = self.rows.group(row);
+        group.scan_key(at)
     }
 
     /// Iterates in SCAN order, starting at `position`.

@@ -1,37 +1,38 @@
-//! Finds the overlays of the [leaves](super::leaf) again, to fold them when their clone is gone.
+//! Finds the overlays of the [row groups](super::row_group) again, to fold them when their clone is
+//! gone.
 //!
 //! No limit counts an overlay. A script that writes many keys makes a clone, so scripts alone would
-//! leave an overlay in most leaves.
+//! leave an overlay in most row groups.
 
 use triomphe::Arc;
 
-use super::{BRANCH_LEAVES, Rows, Table};
+use super::{BRANCH_GROUPS, Rows, Table};
 
 /// Each entry folds the overlays of the entry before it, and this many older ones.
 const OLD_OVERLAYS_PER_ENTRY: usize = 64;
 
-/// The leaves that may have an overlay. The defragmenter finds any others.
+/// The row groups that may have an overlay. The defragmenter finds any others.
 #[derive(Debug, Default)]
-pub(super) struct OverlaidLeaves {
+pub(super) struct OverlaidGroups {
     /// The newest is last.
     numbers: Vec<u32>,
     /// How many of them were left when the current entry began.
     old_count: usize,
 }
 
-impl OverlaidLeaves {
-    /// While clones overlap, nothing is folded, and a leaf can be added many times.
-    pub(super) fn add(&mut self, number: usize, leaf_count: usize) {
-        if self.numbers.len() < leaf_count {
+impl OverlaidGroups {
+    /// While clones overlap, nothing is folded, and a row group can be added many times.
+    pub(super) fn add(&mut self, number: usize, group_count: usize) {
+        if self.numbers.len() < group_count {
             self.numbers.push(number as u32);
         }
     }
 }
 
 /// Copying the list would make a clone slow.
-impl Clone for OverlaidLeaves {
-    fn clone(&self) -> OverlaidLeaves {
-        OverlaidLeaves::default()
+impl Clone for OverlaidGroups {
+    fn clone(&self) -> OverlaidGroups {
+        OverlaidGroups::default()
     }
 }
 
@@ -49,19 +50,19 @@ impl Rows {
     fn fold_overlays(&mut self) {
         let kept = self.overlaid.old_count.saturating_sub(OLD_OVERLAYS_PER_ENTRY);
         while let Some(&number) = self.overlaid.numbers[kept..].last()
-            && self.fold_leaf(number as usize).is_some()
+            && self.fold_group(number as usize).is_some()
         {
             self.overlaid.numbers.pop();
         }
         self.overlaid.old_count = self.overlaid.numbers.len();
     }
 
-    /// Returns `None` if a clone still uses the leaf. The leaf may no longer exist.
-    fn fold_leaf(&mut self, number: usize) -> Option<()> {
-        if let Some(branch) = self.branches.get_mut(number / BRANCH_LEAVES)
-            && let Some(leaf) = &mut Arc::get_mut(branch)?[number % BRANCH_LEAVES]
+    /// Returns `None` if a clone still uses the row group. The row group may no longer exist.
+    fn fold_group(&mut self, number: usize) -> Option<()> {
+        if let Some(branch) = self.branches.get_mut(number / BRANCH_GROUPS)
+            && let Some(group) = &mut Arc::get_mut(branch)?[number % BRANCH_GROUPS]
         {
-            Arc::get_mut(leaf).filter(|leaf| !leaf.is_shared())?.fold();
+            Arc::get_mut(group).filter(|group| !group.is_shared())?.fold();
         }
         Some(())
     }

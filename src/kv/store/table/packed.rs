@@ -6,24 +6,24 @@ use triomphe::Arc;
 
 use super::row::{REFERENCE_COUNT_BYTES, allocated_bytes};
 
-/// A write that changes the length of a row moves the later rows of its leaf.
-pub(super) const LEAF_ROWS: usize = 16;
+/// A write that changes the length of a row moves the later rows of its row group.
+pub(super) const GROUP_ROWS: usize = 16;
 
-/// New buffers are copied from here. It is longer than a leaf of the longest rows.
+/// New buffers are copied from here. It is longer than a row group of the longest rows.
 static ZEROS: [u8; 16 * 1024] = [0; _];
 
-/// Up to [`LEAF_ROWS`] rows. An empty row is absent.
+/// Up to [`GROUP_ROWS`] rows. An empty row is absent.
 #[derive(Clone, Debug)]
 pub(super) struct Packed {
     /// Each row starts where the one before it ends.
-    ends: [u16; LEAF_ROWS],
+    ends: [u16; GROUP_ROWS],
     /// The bytes after the last row are spare.
     buffer: Arc<[u8]>,
 }
 
 impl Default for Packed {
     fn default() -> Packed {
-        Packed { ends: [0; LEAF_ROWS], buffer: Arc::from(&ZEROS[..0]) }
+        Packed { ends: [0; GROUP_ROWS], buffer: Arc::from(&ZEROS[..0]) }
     }
 }
 
@@ -40,12 +40,12 @@ impl Packed {
 
     /// The positions of the rows that are present.
     pub(super) fn rows(&self) -> impl Iterator<Item = usize> {
-        (0..LEAF_ROWS).filter(|at| self.has(*at))
+        (0..GROUP_ROWS).filter(|at| self.has(*at))
     }
 
     /// The size of all rows together.
     pub(super) fn len(&self) -> usize {
-        self.ends[LEAF_ROWS - 1].into()
+        self.ends[GROUP_ROWS - 1].into()
     }
 
     #[inline]
@@ -57,7 +57,7 @@ impl Packed {
     pub(super) fn push<const N: usize>(&mut self, at: usize, pieces: [&[u8]; N]) {
         let total = self.len() + pieces.iter().map(|piece| piece.len()).sum::<usize>();
         if total > self.buffer.len() {
-            self.reallocate(total * LEAF_ROWS / (at + 1));
+            self.reallocate(total * GROUP_ROWS / (at + 1));
         }
         self.splice(at, 0..0, pieces);
     }
@@ -105,10 +105,10 @@ impl Packed {
         }
         self.buffer_mut().copy_within(from..old_total, to);
         for end in &mut self.ends[at..] {
-            *end = u16::try_from(usize::from(*end) - from + to).expect("a leaf is small");
+            *end = u16::try_from(usize::from(*end) - from + to).expect("a group is small");
         }
-        // The margin keeps a leaf at the limit of a size class from moving back and forth.
-        if self.has(LEAF_ROWS - 1) && capacity_for(total + total / 32) < self.buffer.len() {
+        // The margin keeps a row group at the limit of a size class from moving back and forth.
+        if self.has(GROUP_ROWS - 1) && capacity_for(total + total / 32) < self.buffer.len() {
             self.reallocate(total);
         }
     }

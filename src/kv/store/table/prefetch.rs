@@ -98,20 +98,20 @@ impl Rows {
     /// Prefetches a few dozen rows. Each pass reads what the one before has loaded the address of,
     /// so that its cache misses overlap. Without `black_box` the compiler would remove the reads.
     fn prefetch(&self, rows: &[RowNumber], purpose: Purpose) {
-        let leaves: Vec<_> = rows.iter().map(|row| self.leaf(*row)).collect();
-        for (leaf, at) in &leaves {
-            black_box(leaf.is_unique());
-            leaf.prefetch(*at);
+        let groups: Vec<_> = rows.iter().map(|row| self.group(*row)).collect();
+        for (group, at) in &groups {
+            black_box(group.is_unique());
+            group.prefetch(*at);
         }
         if purpose == Purpose::List {
-            return leaves.iter().for_each(|(leaf, at)| _ = black_box(leaf.key(*at).len()));
+            return groups.iter().for_each(|(group, at)| _ = black_box(group.key(*at).len()));
         }
-        leaves.iter().for_each(|(leaf, at)| prefetch_bytes(leaf.packed(*at)));
+        groups.iter().for_each(|(group, at)| prefetch_bytes(group.packed(*at)));
         if purpose == Purpose::Write {
-            leaves.iter().for_each(|(leaf, _)| _ = black_box(leaf.is_shared()));
+            groups.iter().for_each(|(group, _)| _ = black_box(group.is_shared()));
         }
         let long_strings = || {
-            leaves.iter().filter_map(|(leaf, at)| match leaf.large_value(*at)? {
+            groups.iter().filter_map(|(group, at)| match group.large_value(*at)? {
                 Large::String(string) => Some(string),
                 Large::Patched(_) | Large::Collection(_) => None,
             })

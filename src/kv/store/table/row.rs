@@ -1,7 +1,7 @@
 //! A row: its parts, the encoding of its header, its hash and its size.
 //!
 //! An allocation for each key and value would cost more than most of them are long. A row is
-//! therefore a sequence of bytes in the buffer of a [leaf](super::leaf):
+//! therefore a sequence of bytes in the buffer of a [row group](super::row_group):
 //!
 //! ```text
 //! key length │ key │ flags │ version │ deadline, if any │ digest, if cached │ value
@@ -42,7 +42,7 @@ const REHASHED_STRING_BYTES_MAX: usize = 256;
 // A row is charged somewhat more than it takes. Servers compare their charge with the limits of the
 // other members, so a lower charge would overfill a member that runs an earlier release.
 
-/// A row's share of its leaf, the hash index, the key order and the SCAN order.
+/// A row's share of its row group, the hash index, the key order and the SCAN order.
 const ROW_OVERHEAD_BYTES: usize = 46;
 
 /// A row's share of the index of deadlines.

@@ -218,7 +218,7 @@ fn a_write_under_a_view_copies_only_its_row_until_the_view_is_gone() {
 fn overlays_are_folded_without_a_write_once_their_clone_is_gone() {
     let mut pair = Pair::default();
     let put = |pair: &mut Pair, key: u32| pair.put(&key.to_be_bytes(), vec![], 1, None);
-    let overlay_each_leaf = |pair: &mut Pair| (0..1600).step_by(16).for_each(|key| put(pair, key));
+    let overlay_each_group = |pair: &mut Pair| (0..1600).step_by(16).for_each(|key| put(pair, key));
     (0..1600).for_each(|key| put(&mut pair, key));
     let addresses =
         |pair: &Pair| Vec::from_iter((0..1600).map(|it| pair.table.rows.key(it).as_ptr()));
@@ -229,12 +229,12 @@ fn overlays_are_folded_without_a_write_once_their_clone_is_gone() {
     };
 
     let checkpoint = pair.clone();
-    overlay_each_leaf(&mut pair);
+    overlay_each_group(&mut pair);
     drop(checkpoint);
     assert_eq!(overlays_after_folding(&mut pair), 0, "those of one entry are folded at once");
 
     let view = pair.clone();
-    overlay_each_leaf(&mut pair);
+    overlay_each_group(&mut pair);
     assert_eq!(overlays_after_folding(&mut pair), 100);
     drop(view);
     assert_eq!([(); 2].map(|()| overlays_after_folding(&mut pair)), [36, 0]);

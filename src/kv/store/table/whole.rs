@@ -6,7 +6,7 @@ use triomphe::Arc;
 
 use super::order::Position;
 use super::tree::{Number, Tree};
-use super::{BRANCH_ROWS, LEAF_ROWS, NewValue, Row, RowHeader, RowNumber, Rows, Table};
+use super::{BRANCH_ROWS, GROUP_ROWS, NewValue, Row, RowHeader, RowNumber, Rows, Table};
 use crate::kv::store::value::Value;
 
 impl Table {
@@ -113,12 +113,13 @@ impl Rows {
         Tree::from_sorted(&entries, self)
     }
 
-    /// The rows of either vector, in ascending order, but for those in leaves that both share.
+    /// The rows of either vector, in ascending order, but for those in row groups that both share.
     fn not_shared_with(&self, other: &Rows) -> impl Iterator<Item = RowNumber> {
         let (common, all) = (self.len.min(other.len), self.len.max(other.len));
-        let is_shared = move |row| row < common && Arc::ptr_eq(self.leaf(row).0, other.leaf(row).0);
-        let firsts = (0..all).step_by(LEAF_ROWS).filter(move |first| !is_shared(*first));
-        firsts.flat_map(move |first| (first..all).take(LEAF_ROWS))
+        let is_shared =
+            move |row| row < common && Arc::ptr_eq(self.group(row).0, other.group(row).0);
+        let firsts = (0..all).step_by(GROUP_ROWS).filter(move |first| !is_shared(*first));
+        firsts.flat_map(move |first| (first..all).take(GROUP_ROWS))
     }
 
     /// Drops the rows of the last branch, and returns how many they were.

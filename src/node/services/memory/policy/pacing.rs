@@ -55,7 +55,7 @@ impl Headroom {
         let planned = USED_BY_END * percent.min(100) as f64 / 100.0;
         self.is_urgent |= left < URGENT_BELOW - planned;
         let missing = (1.0 - left / (SLOWED_BELOW - planned)).max(0.0);
-        // The curve is steep, because a short write can still copy a whole leaf of rows.
+        // The curve is steep, because a short write can still copy a whole row group of the store.
         FULL_PAUSE.mul_f64(missing.powi(4))
     }
 }

@@ -1,30 +1,31 @@
-//! A *leaf* holds a few [rows](super::row): their bytes in one buffer, and what is large beside it.
+//! A *row group* holds a few [rows](super::row): their bytes in one buffer, and what is large
+//! beside it.
 //!
 //! A clone shares the buffer. While it does, a written row goes into an *overlay*, which is a
 //! second buffer with only the rows that differ. Otherwise a few scattered writes during a snapshot
 //! would copy most of the store. The first write after the clone is gone *folds* the overlay into
-//! the buffer. [Later entries](super::overlays) fold the overlays of the leaves that nobody writes
-//! to.
+//! the buffer. [Later entries](super::overlays) fold the overlays of the row groups that nobody
+//! writes to.
 
 use std::hint::black_box;
 use std::ops::Range;
 use std::sync::OnceLock;
 use std::{array, mem};
 
-use super::packed::{LEAF_ROWS, Packed};
+use super::packed::{GROUP_ROWS, Packed};
 use super::row::{Large, NewValue, PACKED_KEY_BYTES_MAX, Row, RowHeader};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::store::scan_order::{ScanKey, scan_position};
 use crate::kv::store::value::StoredString::Plain;
 use crate::kv::store::value::{Found, Value, Versioned};
 
-/// One more written row makes the leaf copy its buffer. This bounds the memory that no limit
+/// One more written row makes the row group copy its buffer. This bounds the memory that no limit
 /// counts.
-const OVERLAY_ROWS_MAX: usize = LEAF_ROWS / 4;
+const OVERLAY_ROWS_MAX: usize = GROUP_ROWS / 4;
 
-/// Up to [`LEAF_ROWS`] rows.
+/// Up to [`GROUP_ROWS`] rows.
 #[derive(Debug, Default)]
-pub(super) struct Leaf {
+pub(super) struct RowGroup {
     packed: Packed,
     /// Its rows replace those of `packed`.
     overlay: Option<Box<Packed>>,
@@ -36,9 +37,9 @@ pub(super) struct Leaf {
     unpacked: OnceLock<Box<Unpacked>>,
 }
 
-type Unpacked = [Option<(Bytes, Versioned)>; LEAF_ROWS];
+type Unpacked = [Option<(Bytes, Versioned)>; GROUP_ROWS];
 
-/// A row that has been taken out of its leaf.
+/// A row that has been taken out of its row group.
 pub(super) struct Detached {
     bytes: Vec<u8>,
     key: Option<Large>,
@@ -59,7 +60,7 @@ fn key_end(row: &[u8]) -> usize {
     1 + usize::from(row[0])
 }
 
-impl Leaf {
+impl RowGroup {
     #[inline]
     pub(super) fn key(&self, at: usize) -> Slice<'_> {
         if let Some(Large::String(key)) = self.large(key_bit(at)) {
@@ -183,7 +184,7 @@ impl Leaf {
     }
 
     /// A copy with a buffer of its own and no overlay, and the number of bytes in that buffer.
-    pub(super) fn reallocated(&self) -> (Leaf, usize) {
+    pub(super) fn reallocated(&self) -> (RowGroup, usize) {
         let mut copy = self.clone();
         copy.packed.reallocate(self.packed.len());
         copy.fold();
@@ -257,10 +258,10 @@ impl Leaf {
     }
 }
 
-impl Clone for Leaf {
-    fn clone(&self) -> Leaf {
-        let Leaf { packed, overlay, large_bits, large, .. } = self;
+impl Clone for RowGroup {
+    fn clone(&self) -> RowGroup {
+        let RowGroup { packed, overlay, large_bits, large, .. } = self;
         let (packed, overlay, large) = (packed.clone(), overlay.clone(), large.clone());
-        Leaf { packed, overlay, large_bits: *large_bits, large, unpacked: OnceLock::new() }
+        RowGroup { packed, overlay, large_bits: *large_bits, large, unpacked: OnceLock::new() }
     }
 }
