@@ -11,7 +11,7 @@ use parking_lot::MutexGuard;
 
 use super::ServerBytes;
 use super::gauge::Gauge;
-use super::policy::fragmentation::{BACKOFF_FACTOR, Fragmentation, least_gain_bytes};
+use super::policy::fragmentation::{BACKOFF_FACTOR, Fragmentation, PoolCounts, least_gain_bytes};
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::store::DefragmentCursor;
@@ -74,22 +74,25 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
         let server = node.server.read(ServerBytes::of);
         let count = || {
             let pools = (node.memory.count_pools)(node, server);
-            [Pool::Process, Pool::SlowReads].map(|pool| pools[pool as usize].used_bytes)
+            PoolCounts {
+                uncounted_bytes: pools[Pool::Process as usize].used_bytes,
+                slow_read_bytes: pools[Pool::SlowReads as usize].used_bytes,
+            }
         };
-        let (counts @ [uncounted_bytes, _], memory, now) =
-            (count(), gauge.measure(), Instant::now());
+        let (counts, memory, now) = (count(), gauge.measure(), Instant::now());
+        let uncounted_bytes = counts.uncounted_bytes;
         node.conditions.is_fragmented.store(state.observe(&memory, counts, now), Relaxed);
 
         let is_due = |bytes| state.is_pass_due(&memory, bytes, server.store_bytes, now);
         // Pages that have just been freed need no pass.
         let stays_due = || {
             mimalloc::collect(true);
-            is_due(count()[0])
+            is_due(count().uncounted_bytes)
         };
         if shared.is_requested.swap(false, Relaxed) || is_due(uncounted_bytes) && stays_due() {
             let collect_bytes = least_gain_bytes(&memory, server.store_bytes) / 2;
             let (copying_time, met_slow_read) = run_pass(node, collect_bytes, pause);
-            state.end_pass([now, Instant::now()], copying_time);
+            state.end_pass(now..Instant::now(), copying_time);
             if met_slow_read {
                 // The pass has skipped what the read shares, so it will be repeated.
                 pause(copying_time * BACKOFF_FACTOR);

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::ClientBudget;
 use crate::node::services::memory::policy::Measured;
-use crate::node::services::memory::policy::borrowing::borrowed_bytes;
+use crate::node::services::memory::policy::borrowing::{NonResident, borrowed_bytes};
 use crate::node::services::memory::policy::eviction::ClientLoad;
 use crate::node::services::memory::socket_buffers::USUAL_SOCKET_BYTES;
 
@@ -16,9 +16,12 @@ impl ClientBudget {
     pub fn follow(&self, memory: &Measured) {
         let socket_bytes = self.full_sockets.load(Relaxed) * self.sockets.full_bytes()
             + self.sockets.input_growth_bytes.load(Relaxed);
-        let unseen = [socket_bytes, self.gauge.unallocated_bytes.load(Relaxed)];
+        let non_resident = NonResident {
+            socket_bytes: socket_bytes as u64,
+            unallocated_bytes: self.gauge.unallocated_bytes.load(Relaxed) as u64,
+        };
         let rule = |used_bytes, spare_bytes| self.pool.bytes_max_with(used_bytes, spare_bytes);
-        let bytes = self.borrowing.lock().allowed_bytes(memory, unseen.map(|it| it as u64), rule);
+        let bytes = self.borrowing.lock().allowed_bytes(memory, non_resident, rule);
         self.allowed_bytes.store(bytes, Relaxed);
     }
 

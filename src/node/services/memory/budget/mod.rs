@@ -75,8 +75,8 @@ pub struct ClientBudget {
     /// The length of `waiters`, for reading without the lock.
     waiting: AtomicUsize,
     is_overdrawn: AtomicBool,
-    /// How many [`ChargedValue`]s exist for each address and length.
-    values: Mutex<HashMap<(usize, usize), usize>>,
+    /// How many [`ChargedValue`]s exist for each value.
+    values: Mutex<HashMap<ValueKey, usize>>,
     evictions: AtomicU64,
     refused_at: Mutex<Option<Instant>>,
     /// Wakes the thread `client-memory`.
@@ -199,7 +199,7 @@ impl ClientBudget {
     /// Charges `value` until the result is dropped. All replies that refer to the same value share
     /// one charge, as they share its memory.
     pub fn charge_value(self: &Arc<Self>, value: &Bytes) -> ChargedValue {
-        let key = (value.as_ptr().addr(), value.len());
+        let key = ValueKey { address: value.as_ptr().addr(), bytes: value.len() };
         let mut values = self.values.lock();
         let count = values.entry(key).or_default();
         if *count == 0 {
@@ -219,17 +219,24 @@ impl ClientBudget {
     }
 }
 
+/// Identifies a value by its memory, because two equal values may each have their own.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct ValueKey {
+    address: usize,
+    bytes: usize,
+}
+
 /// See [`ClientBudget::charge_value`]. It must be dropped before its value.
 pub struct ChargedValue {
     budget: Arc<ClientBudget>,
-    key: (usize, usize),
+    key: ValueKey,
 }
 
 impl ChargedValue {
     /// The memory of these values, each counted once.
     pub fn distinct_bytes<'a>(values: impl Iterator<Item = &'a ChargedValue>) -> usize {
         let distinct: foldhash::HashSet<_> = values.map(|value| value.key).collect();
-        distinct.into_iter().map(|(_, length)| length).sum()
+        distinct.into_iter().map(|key| key.bytes).sum()
     }
 }
 
@@ -239,7 +246,7 @@ impl Drop for ChargedValue {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
                 count.remove();
-                self.budget.gauge.client_bytes.fetch_sub(self.key.1, Relaxed);
+                self.budget.gauge.client_bytes.fetch_sub(self.key.bytes, Relaxed);
             }
         }
     }

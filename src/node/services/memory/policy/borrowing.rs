@@ -18,6 +18,15 @@ pub struct Borrowing {
     peak_bytes: u64,
 }
 
+/// Memory that the connections take, or will take, but that is not in the resident size.
+#[derive(Clone, Copy)]
+pub struct NonResident {
+    /// What the kernel holds for their sockets.
+    pub socket_bytes: u64,
+    /// What they have reserved and not yet allocated.
+    pub unallocated_bytes: u64,
+}
+
 impl Borrowing {
     /// Their share, plus what they may borrow by the `rule` of all pools, which takes what they
     /// hold and what is spare. Their sockets and reservations are not resident, and so are given
@@ -25,7 +34,7 @@ impl Borrowing {
     pub fn allowed_bytes(
         &mut self,
         memory: &Measured,
-        [socket_bytes, unallocated_bytes]: [u64; 2],
+        NonResident { socket_bytes, unallocated_bytes }: NonResident,
         rule: impl Fn(usize, isize) -> usize,
     ) -> usize {
         let (share_bytes, used_bytes) = (memory.share(Pool::Clients), memory.client_bytes);

@@ -5,6 +5,7 @@
 //! values in small steps. What is still uncounted afterwards is the
 //! *baseline*. Only growth beyond it starts another pass, unless a slow read has shared the values.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::Measured;
@@ -30,24 +31,28 @@ pub struct Fragmentation {
     critical_since: Option<Instant>,
 }
 
+/// The numbers from the report of the pools that show fragmentation.
+#[derive(Clone, Copy)]
+pub struct PoolCounts {
+    /// The used memory that no pool counts. The report charges it to the process.
+    pub uncounted_bytes: u64,
+    /// What slow reads are charged, some of which they have yet to allocate.
+    pub slow_read_bytes: u64,
+}
+
 pub fn least_gain_bytes(memory: &Measured, store_bytes: u64) -> u64 {
     let of_memory = memory.plan.memory_bytes / GAIN_MEMORY_DIVISOR;
     (store_bytes / GAIN_DIVISOR).min(of_memory).max(GAIN_BYTES_MIN)
 }
 
 impl Fragmentation {
-    /// Takes what no pool counts, and what slow reads are charged. Returns whether to refuse
-    /// growth.
-    pub fn observe(
-        &mut self,
-        memory: &Measured,
-        [uncounted, reads]: [u64; 2],
-        now: Instant,
-    ) -> bool {
+    /// Records a measurement. Returns whether to refuse writes that need more memory.
+    pub fn observe(&mut self, memory: &Measured, counts: PoolCounts, now: Instant) -> bool {
         // A snapshot is charged with all growth, and a slow read in advance. Both hide
         // fragmentation.
         if !memory.has_snapshot {
-            self.baseline_bytes = self.baseline_bytes.min(uncounted + reads);
+            self.baseline_bytes =
+                self.baseline_bytes.min(counts.uncounted_bytes + counts.slow_read_bytes);
         }
         let is_critical = self.baseline_bytes > memory.plan.memory_bytes / REFUSAL_DIVISOR
             && memory.is_short_for(Pool::Process);
@@ -61,7 +66,7 @@ impl Fragmentation {
     }
 
     /// A pass does not count towards the delay of a refusal, because it may make that unnecessary.
-    pub fn end_pass(&mut self, [start, end]: [Instant; 2], copying_time: Duration) {
+    pub fn end_pass(&mut self, Range { start, end }: Range<Instant>, copying_time: Duration) {
         self.next_pass = Some(end + copying_time * BACKOFF_FACTOR);
         self.critical_since = self.critical_since.map(|since| since + (end - start));
     }

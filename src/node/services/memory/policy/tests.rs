@@ -4,9 +4,9 @@
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use super::borrowing::{Borrowing, borrowed_bytes, needed_for_overdraft};
+use super::borrowing::{Borrowing, NonResident, borrowed_bytes, needed_for_overdraft};
 use super::eviction::{ClientLoad, Stall};
-use super::fragmentation::{Fragmentation, least_gain_bytes};
+use super::fragmentation::{Fragmentation, PoolCounts, least_gain_bytes};
 use super::pacing::Headroom;
 use super::*;
 
@@ -150,7 +150,8 @@ fn slow_clients_keep_what_is_spare_and_give_back_what_is_recalled() {
         let mut borrowing = Borrowing::default();
         borrowing.recalled_bytes = recalled * MIB;
         let allowed = steps.iter().fold(0, |_, [used, held, sockets]| {
-            borrowing.allowed_bytes(&unread(*used, *held), [sockets * MIB, MIB], rule)
+            let non_resident = NonResident { socket_bytes: sockets * MIB, unallocated_bytes: MIB };
+            borrowing.allowed_bytes(&unread(*used, *held), non_resident, rule)
         });
         assert_eq!(allowed >> 20, expected, "{case}");
     }
@@ -329,10 +330,14 @@ fn a_snapshot_speeds_up_and_then_slows_the_writes_gradually() {
     }
 }
 
+fn pool_counts(uncounted_mib: u64, slow_read_mib: u64) -> PoolCounts {
+    PoolCounts { uncounted_bytes: uncounted_mib * MIB, slow_read_bytes: slow_read_mib * MIB }
+}
+
 /// A pass of 100 ms has just left this much uncounted.
 fn after_pass(baseline_mib: u64, now: Instant) -> Fragmentation {
     let mut state = Fragmentation::default();
-    state.end_pass([now, now], ms(100));
+    state.end_pass(now..now, ms(100));
     state.baseline_bytes = baseline_mib * MIB;
     state
 }
@@ -342,7 +347,7 @@ fn the_store_is_defragmented_only_if_that_can_gain_much() {
     let gain_mib = |store_mib| least_gain_bytes(&used(0), store_mib * MIB) / MIB;
     assert_eq!([1, 60, 150].map(gain_mib), [8, 15, 21]);
     // What was uncounted and charged to reads at one check, and is uncounted at a later one.
-    for (case, memory, counts, later, after_ms, expected) in [
+    for (case, memory, [uncounted, reads], later, after_ms, expected) in [
         ("value sizes drift", used(100), [30, 0], 50, 2000, true),
         ("the last pass could not free it", used(100), [30, 0], 35, 2000, false),
         ("the last pass did free it", used(100), [5, 0], 35, 2000, true),
@@ -353,7 +358,7 @@ fn the_store_is_defragmented_only_if_that_can_gain_much() {
     ] {
         let now = Instant::now();
         let mut state = after_pass(30, now);
-        state.observe(&memory, counts.map(|it| it * MIB), now);
+        state.observe(&memory, pool_counts(uncounted, reads), now);
         let is_due = state.is_pass_due(&memory, later * MIB, 30 * MIB, now + ms(after_ms));
         assert_eq!(is_due, expected, "{case}");
     }
@@ -368,10 +373,10 @@ fn growth_is_refused_only_while_fragmentation_keeps_memory_short() {
         ("the pools hold the memory", used(235), 20, [3000, 0], false),
         ("enough is free", used(200), 150, [3000, 0], false),
     ] {
-        let (now, counts) = (Instant::now(), [uncounted_mib * MIB, 0]);
+        let (now, counts) = (Instant::now(), pool_counts(uncounted_mib, 0));
         let mut state = after_pass(uncounted_mib, now);
         state.observe(&memory, counts, now);
-        state.end_pass([now, now + ms(pass_ms)], Duration::ZERO);
+        state.end_pass(now..now + ms(pass_ms), Duration::ZERO);
         assert_eq!(state.observe(&memory, counts, now + ms(total_ms)), expected, "{case}");
     }
 }

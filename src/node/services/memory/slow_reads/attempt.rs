@@ -83,12 +83,19 @@ struct Progress {
     charged_bytes: Cell<u64>,
     /// The part of `charged_bytes` that is not resident yet.
     reserved_bytes: Cell<u64>,
-    /// After a large step: the [`touched_bytes`] at which it has been allocated, and what then
-    /// stays reserved.
-    large_step: Cell<Option<(u64, u64)>>,
+    /// Set if the last step had at least [`LARGE_STEP_BYTES`].
+    large_step: Cell<Option<LargeStep>>,
     /// The count of recalls at the last check.
     recalls: Cell<u64>,
     stop: Cell<Option<Stop>>,
+}
+
+#[derive(Clone, Copy)]
+struct LargeStep {
+    /// The value of [`touched_bytes`] at which the whole step has been allocated.
+    end_bytes: u64,
+    /// What stays reserved after that.
+    later_bytes: u64,
 }
 
 /// Runs a read that has been taken from this level, until it is answered or queued again.
@@ -173,7 +180,7 @@ impl Attempt {
     fn check(&self, visits: usize) -> Result<(), Stop> {
         let (reads, progress) = (&self.node.memory.slow_reads, &self.progress);
         progress.next_check.set(visits + VISITS_PER_CHECK);
-        if let Some((end_bytes, later_bytes)) = progress.large_step.get() {
+        if let Some(LargeStep { end_bytes, later_bytes }) = progress.large_step.get() {
             self.reserve(later_bytes + end_bytes.saturating_sub(touched_bytes()));
         }
         let recalls = reads.recalls.load(Relaxed);
@@ -218,7 +225,10 @@ impl Attempt {
         let all_bytes = reads.charged_bytes.fetch_add(step_bytes, SeqCst) + step_bytes;
         self.reserve(later_bytes as u64 + step_bytes);
         let is_large = step_bytes >= LARGE_STEP_BYTES;
-        large_step.set(is_large.then(|| (touched_bytes() + step_bytes, later_bytes as u64)));
+        large_step.set(is_large.then(|| LargeStep {
+            end_bytes: touched_bytes() + step_bytes,
+            later_bytes: later_bytes as u64,
+        }));
 
         let is_spare =
             || !reads.is_overdrawn.load(SeqCst) && !gauge.measure().is_short_for(Pool::Entry);
@@ -287,8 +297,10 @@ impl Supervisor for Attempt {
     }
 
     fn will_not_use(&self, bytes: usize) {
-        let lower =
-            |(end_bytes, later): (u64, u64)| (end_bytes.saturating_sub(bytes as u64), later);
+        let lower = |step: LargeStep| LargeStep {
+            end_bytes: step.end_bytes.saturating_sub(bytes as u64),
+            ..step
+        };
         self.progress.large_step.update(|step| step.map(lower));
     }
 }
