@@ -72,6 +72,9 @@ use crate::storage::disk::Urgency;
 /// Otherwise a busy cluster with a small store would send it one snapshot after another.
 const SMALL_STORE_LAG_BYTES: u64 = 1 << 30;
 
+/// The log's tail takes at most this fraction of the server's memory.
+const LOG_TAIL_DIVISOR: u64 = 32;
+
 const STATE_WAIT_MAX: Duration = Duration::from_millis(5);
 
 /// Reports every pool. The features own many of the pools, so the caller of `start` supplies this.
@@ -104,7 +107,7 @@ pub fn start(
 /// While memory is spare, the log keeps a longer tail, and the entries that a member lacks.
 pub fn lend_to_log(node: &Node) {
     let (plan, set_tail_bytes) = (&node.memory.gauge.plan, node.config.storage.log_tail_bytes);
-    let tail_bytes_max = set_tail_bytes.min(plan.memory_bytes / 32);
+    let tail_bytes_max = set_tail_bytes.min(plan.memory_bytes / LOG_TAIL_DIVISOR);
     node.server.take(|server| {
         let bytes = node.memory.log.bytes_max(ServerBytes::of(server).log_bytes as usize) as u64;
         let borrowed_bytes = bytes - plan.bytes(Pool::Log);

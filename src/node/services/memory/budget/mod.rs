@@ -55,6 +55,18 @@ use crate::server::gateway::ClientId;
 /// includes the estimate for a PREFIX without a limit.
 const SMALL_CONNECTION_BYTES: usize = 1024 * 1024;
 
+/// This fraction of the budget is set aside for small connections.
+const SMALL_SHARE_DIVISOR: usize = 8;
+
+/// Up to this fraction of the budget, connections grow without reservations and are not sampled.
+const PLENTIFUL_DIVISOR: usize = 4;
+
+/// Memory is scarce once more than this many quarters of the budget are in use.
+const SCARCE_QUARTERS: usize = 3;
+
+/// One connection may read ahead this many quarters of the budget.
+const READ_AHEAD_QUARTERS: usize = 3;
+
 #[derive(Default)]
 pub struct ClientBudget {
     pub limit_bytes: usize,
@@ -109,12 +121,12 @@ impl ClientBudget {
 
     /// The part of the budget that large connections cannot reserve.
     pub fn small_share_bytes(&self) -> usize {
-        self.limit_bytes / 8
+        self.limit_bytes / SMALL_SHARE_DIVISOR
     }
 
     /// The most that one connection may read ahead. The rest is for its replies and for others.
     pub fn read_ahead_bytes_max(&self) -> usize {
-        self.limit_bytes / 4 * 3
+        self.limit_bytes / 4 * READ_AHEAD_QUARTERS
     }
 
     /// What the connections hold or have reserved.
@@ -133,8 +145,9 @@ impl ClientBudget {
 
     /// Whether a connection may grow by `bytes` without a reservation.
     pub fn is_plentiful(&self, bytes: usize) -> bool {
-        let is_little =
-            |held_bytes: usize| held_bytes.saturating_add(bytes) <= self.limit_bytes / 4;
+        let is_little = |held_bytes: usize| {
+            held_bytes.saturating_add(bytes) <= self.limit_bytes / PLENTIFUL_DIVISOR
+        };
         is_little(self.used_bytes()) || is_little(self.counted_bytes())
     }
 
@@ -150,12 +163,12 @@ impl ClientBudget {
 
     /// Whether a reservation may well fail, so that sockets must be read in small steps.
     pub fn is_scarce(&self) -> bool {
-        self.counted_bytes() > self.limit_bytes / 4 * 3 || self.waiting() > 0
+        self.counted_bytes() > self.limit_bytes / 4 * SCARCE_QUARTERS || self.waiting() > 0
     }
 
     /// Whether the connections hold enough that they must be watched.
     pub fn needs_enforcer(&self) -> bool {
-        self.used_bytes() > self.limit_bytes / 4 || self.waiting() > 0
+        self.used_bytes() > self.limit_bytes / PLENTIFUL_DIVISOR || self.waiting() > 0
     }
 
     /// Whether more is used than the overdraft and a burst of replies explain.

@@ -7,6 +7,16 @@
 use super::Measured;
 use crate::config::memory::Pool;
 
+/// Once the connections have held this many times their share, the few replies that survive the
+/// evictions can keep many pages resident.
+const PINNING_PEAK_FACTOR: u64 = 2;
+
+/// Unread replies up to this fraction of the share are not worth further evictions.
+const PINNING_UNREAD_DIVISOR: u64 = 16;
+
+/// See [`needed_for_overdraft`].
+const OVERDRAFT_DISCOUNT_DIVISOR: u64 = 4;
+
 /// What has happened since the connections began to borrow.
 #[derive(Default)]
 pub struct Borrowing {
@@ -38,9 +48,9 @@ impl Borrowing {
         rule: impl Fn(usize, isize) -> usize,
     ) -> usize {
         let (share_bytes, used_bytes) = (memory.share(Pool::Clients), memory.client_bytes);
-        let pins_pages = self.peak_bytes > share_bytes.saturating_mul(2)
+        let pins_pages = self.peak_bytes > share_bytes.saturating_mul(PINNING_PEAK_FACTOR)
             && memory.free_bytes() < self.recalled_bytes
-            && memory.unread_bytes > share_bytes / 16;
+            && memory.unread_bytes > share_bytes / PINNING_UNREAD_DIVISOR;
         if used_bytes <= share_bytes && !pins_pages {
             *self = Borrowing::default();
         }
@@ -67,5 +77,5 @@ pub fn borrowed_bytes(slow_bytes: usize, allowed_bytes: usize, limit_bytes: usiz
 /// entry. Unfinished pipelines may have borrowed some of that for their first replies, and can give
 /// it back only after an overdraft. So up to a quarter counts as free.
 pub fn needed_for_overdraft(entry_bytes: u64, slow_bytes: u64) -> u64 {
-    entry_bytes - slow_bytes.min(entry_bytes / 4)
+    entry_bytes - slow_bytes.min(entry_bytes / OVERDRAFT_DISCOUNT_DIVISOR)
 }

@@ -12,6 +12,13 @@ const STALL_TIMEOUT_MIN: Duration = Duration::from_millis(250);
 /// if the budget is this many times larger than what they hold together.
 const SIZE_RATIO_MAX: usize = 16;
 
+/// A connection counts as a borrower if less than this fraction of its memory is not borrowed. That
+/// remainder allows for the buffers of its requests.
+const UNBORROWED_DIVISOR: usize = 4;
+
+/// Stuck pipelines that hold no more than this fraction of the limit are not a deadlock.
+const DEADLOCK_DIVISOR: usize = 4;
+
 /// A connection that holds memory and waits for its client.
 #[derive(Clone, Copy, Default)]
 pub struct Stall {
@@ -69,7 +76,7 @@ impl ClientLoad {
 
     /// Whether the connection's memory is borrowed, apart from its buffers for requests.
     pub fn lends_to(&self, stall: Stall) -> bool {
-        self.unborrowed_of(stall) < stall.bytes / 4
+        self.unborrowed_of(stall) < stall.bytes / UNBORROWED_DIVISOR
     }
 
     /// The connections that may be evicted, in order. `timeout` applies to the largest.
@@ -105,7 +112,7 @@ impl ClientLoad {
     /// why there is none. They need not hold all of it, because they may queue behind a large
     /// request that waits for theirs.
     pub fn is_deadlocked(&self, stuck_bytes: usize) -> bool {
-        stuck_bytes > (self.counted_bytes() / 2).max(self.limit_bytes / 4)
+        stuck_bytes > (self.counted_bytes() / 2).max(self.limit_bytes / DEADLOCK_DIVISOR)
     }
 
     /// The timeout after a round of evictions. It falls while they do not suffice, because

@@ -19,6 +19,17 @@ pub const CONNECTION_BYTES: u64 = 8 * 1024;
 /// store.
 const REQUEST_COPIES: u64 = 3;
 
+/// A request is large if it exceeds this fraction of the clients' share.
+const LARGE_REQUEST_DIVISOR: usize = 4;
+
+/// Borrowers leave this fraction of the process's share free, in addition to what they must keep
+/// free. Otherwise a pool that had borrowed all it may would make memory short at once.
+const SPARE_MARGIN_DIVISOR: u64 = 4;
+
+/// Even if nothing is free, the views of slow reads may be charged this fraction of the process's
+/// share. Their charge is an estimate, and less than this may be noise.
+const VIEW_NOISE_DIVISOR: u64 = 4;
+
 /// An estimate of the memory of a state with short keys, as a multiple of its snapshot's size.
 const MEMORY_PER_FILE_BYTE: u64 = 4;
 
@@ -77,7 +88,8 @@ pub enum Wait {
 
 /// What must be free for the copies of a request. Those of a small one fit in the pool of the log.
 pub fn copies_bytes(budget_bytes: usize, request_bytes: usize) -> Option<u64> {
-    (request_bytes > budget_bytes / 4).then_some(REQUEST_COPIES * request_bytes as u64)
+    (request_bytes > budget_bytes / LARGE_REQUEST_DIVISOR)
+        .then_some(REQUEST_COPIES * request_bytes as u64)
 }
 
 impl NextBatch {
@@ -111,7 +123,8 @@ impl Measured<'_> {
     /// What is free beyond `kept_bytes`. The margin keeps a borrower from making memory short.
     pub fn spare_bytes(&self, kept_bytes: u64) -> isize {
         let signed = |bytes: u64| isize::try_from(bytes).unwrap_or(isize::MAX);
-        signed(self.free_bytes()) - signed(kept_bytes + self.share(Pool::Process) / 4)
+        signed(self.free_bytes())
+            - signed(kept_bytes + self.share(Pool::Process) / SPARE_MARGIN_DIVISOR)
     }
 
     /// What must be free before a large request takes `bytes`. A snapshot that is being written may
@@ -169,7 +182,8 @@ impl Measured<'_> {
     pub fn applier_waits_for(&self, batch: NextBatch) -> Option<Wait> {
         let is_short = self.is_short_for(if batch.is_simple { Pool::Process } else { Pool::Entry });
         let margin_bytes = self.share(Pool::Process);
-        let view_bytes_max = margin_bytes.min(margin_bytes / 4 + self.free_bytes());
+        let view_bytes_max =
+            margin_bytes.min(margin_bytes / VIEW_NOISE_DIVISOR + self.free_bytes());
         if self.must_clients_free(self.share(batch.recalls())) {
             Some(Wait::Clients)
         } else if is_short && batch.have_reads_borrowed {

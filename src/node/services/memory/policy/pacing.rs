@@ -18,6 +18,9 @@ const SLOWED_BELOW: f64 = 0.9;
 /// the next snapshot, which follows at once if a voter is down.
 const USED_BY_END: f64 = 0.35;
 
+/// The largest headroom counts as at least this fraction of what the store and `kept_bytes` leave.
+const HEADROOM_MIN_DIVISOR: u64 = 4;
+
 /// The pause when no headroom is left.
 pub const FULL_PAUSE: Duration = Duration::from_millis(500);
 
@@ -40,7 +43,7 @@ impl Headroom {
             kept_bytes,
             // The copies of earlier snapshots leave gaps that stay resident. Without this floor,
             // each snapshot would use up a part of the rest, until no headroom is left.
-            most_bytes: ((rest_bytes - kept_bytes) / 4).max(1),
+            most_bytes: ((rest_bytes - kept_bytes) / HEADROOM_MIN_DIVISOR).max(1),
             is_urgent: kept_bytes < memory.share(Pool::Entry),
         }
     }

@@ -27,7 +27,8 @@ use crate::server::gateway::answer::Answer;
 
 const VISITS_PER_CHECK: usize = 4096;
 
-/// Memory is charged in steps of a sixteenth, and of at least this much.
+/// A read's charge grows in steps of at least this fraction of the charge, and this many bytes.
+const STEP_DIVISOR: u64 = 16;
 const STEP_BYTES_MIN: u64 = 32 * 1024;
 
 /// A step of this size is followed while it is allocated. Otherwise it would count twice, as
@@ -220,7 +221,8 @@ impl Attempt {
         self.check(bytes / BYTES_PER_VISIT)?;
         next_check.set(0);
         let old_bytes = charged_bytes.get();
-        let step_bytes = (bytes as u64 - old_bytes).max(old_bytes / 16).max(STEP_BYTES_MIN);
+        let step_bytes =
+            (bytes as u64 - old_bytes).max(old_bytes / STEP_DIVISOR).max(STEP_BYTES_MIN);
         charged_bytes.set(old_bytes + step_bytes);
         let all_bytes = reads.charged_bytes.fetch_add(step_bytes, SeqCst) + step_bytes;
         self.reserve(later_bytes as u64 + step_bytes);
