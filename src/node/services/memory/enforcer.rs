@@ -31,7 +31,7 @@ pub struct Enforcer {
     sampled_at: Option<Instant>,
     was_needed: bool,
     /// Since when the server has lacked the memory for the overdraft.
-    stuck_since: Option<Instant>,
+    overdraft_lacking_since: Option<Instant>,
     /// For how long nobody could get the overdraft, while no work was about to free memory.
     lacking_for: Duration,
     /// The shortened timeout for stalls, and when it was set.
@@ -50,8 +50,8 @@ impl Enforcer {
     pub fn step(&mut self, node: &Node, now: Instant) {
         let budget = &node.memory.budget;
         if grant_reservations(node) {
-            self.stuck_since = None;
-        } else if now - *self.stuck_since.get_or_insert(now) > STALL_TIMEOUT {
+            self.overdraft_lacking_since = None;
+        } else if now - *self.overdraft_lacking_since.get_or_insert(now) > STALL_TIMEOUT {
             let memory = node.memory.gauge.measure();
             budget.recall(memory.recalled_for_large(memory.plan.bytes(Pool::Entry)));
         }
