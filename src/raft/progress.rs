@@ -24,41 +24,62 @@ use super::types::{Entry, Index, SnapshotId};
 /// The leader's view of one follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Progress {
-    /// The next entry to send (Figure 2).
+    /// The next entry to send (Figure 2). It advances when entries are sent, not when they are
+    /// acknowledged, so that several messages can be in flight.
     pub next_index: Index,
-    /// The highest entry that the follower has acknowledged as matching and on disk (Figure 2). It
-    /// decreases only if the follower loses data (`ext::lost_log`).
+    /// The highest entry that the follower has acknowledged as matching and on disk (Figure 2). The
+    /// leader commits by counting these. It decreases only if the follower loses data
+    /// (`ext::lost_log`).
     pub match_index: Index,
-    /// How the follower is being replicated to.
+    /// Decides what the follower is sent. Entries go out only once the logs are known to match,
+    /// because the follower would reject them otherwise.
     pub mode: Mode,
-    /// Snapshots sent since the follower last had all committed entries.
+    /// Snapshots sent since the follower last had all committed entries. While this is above 0,
+    /// compaction keeps the entries that the follower needs next, up to a limit, so that it does
+    /// not need one snapshot after another.
     pub snapshots_in_a_row: u32,
-    /// Ticks since the last contact, which is the follower's last reply. A new leader assumes that
+    /// Ticks since the last contact, which is usually the follower's last reply. A leader steps
+    /// down if it has lost contact with a majority (`ext::check_quorum`). A new leader assumes that
     /// all followers are alive.
     pub heard_ago_ticks: u32,
-    /// A heartbeat is due. Any AppendEntries serves as one.
+    /// A heartbeat is due, to restart the follower's election timer. Any AppendEntries serves as a
+    /// heartbeat, and clears this flag.
     pub beat_due: bool,
-    /// The next AppendEntries must request a heartbeat ack.
+    /// The next AppendEntries must request a heartbeat ack (an "echo" in the names of these
+    /// fields). Without acks, the leader could not tell an idle follower from a dead follower.
     pub echo_due: bool,
-    /// The last heartbeat sequence number sent. A probe resets it to the last one acknowledged.
+    /// The last heartbeat sequence number sent (a "round" in the names of these fields). A read
+    /// that waits for no higher number needs no further message. Going back to probing resets it to
+    /// the last number acknowledged, because later messages may be lost.
     pub round_sent: HeartbeatSeq,
-    /// The sequence number in the follower's latest heartbeat ack.
+    /// The highest heartbeat sequence number that the follower has acknowledged. The follower
+    /// counts towards the majority of every read that waits for this number or a lower number.
     pub round_echoed: HeartbeatSeq,
-    /// How many other followers acknowledged that number first (`ext::read_fanout`).
+    /// How many other followers acknowledged that number first. It ranks the followers by speed, so
+    /// that reads can contact only the fastest (`ext::read_fanout`).
     pub echoed_after: usize,
-    /// The commit index that the follower has if the last message arrived.
+    /// The commit index that the follower has if the last message arrived. Only a higher commit
+    /// index is worth a message of its own (`ext::commit_notice`).
     pub commit_sent: Index,
-    /// The last fully replicated index sent (`snapshot::early_compaction`).
+    /// The last fully replicated ("settled") index sent, so that heartbeats do not repeat the same
+    /// notice (`snapshot::early_compaction`).
     pub settled_sent: Index,
-    /// The follower's clients wait for the entries up to here to commit (`ext::commit_notice`).
+    /// The follower's clients wait for the entries up to here to commit. Until `commit_sent`
+    /// reaches this index, neither entries nor commit notices wait for a tick (`ext::thrifty`,
+    /// `ext::commit_notice`).
     pub commit_awaited: Index,
-    /// A commit notice may be sent unrequested. At most one is sent per tick
+    /// A commit notice may be sent although no client waits for it. Each tick allows one such
+    /// notice, because a notice after every commit would double the messages
     /// (`ext::commit_notice`).
     pub may_tell_commit: bool,
-    /// No entries have been sent in this tick, so the next are not deferred (`ext::thrifty`).
+    /// No entries have been sent in this tick, so the next entries are not deferred. That limits
+    /// the delay of deferred entries to one tick (`ext::thrifty`).
     pub may_get_entries: bool,
-    /// The last index and the size of each unacknowledged message with entries.
+    /// The last index and the size of each unacknowledged message with entries, oldest first. An
+    /// acknowledgement names only an index, and this queue says how much of the window it frees.
     in_flight: VecDeque<(Index, usize)>,
+    /// The sum of those sizes. The window limits it, so that a slow follower is not sent more than
+    /// it can hold in memory.
     in_flight_bytes: usize,
 }
 

@@ -122,6 +122,11 @@ impl Raft {
 
     /// Finishes the reads that are now confirmed. A later read can overtake an earlier one, because
     /// each counts its own requester.
+    ///
+    /// For example, server 1 leads five servers. Its own read A and then server 2's read B both
+    /// wait for sequence number 7, and their read index is committed. When server 3 acknowledges 7,
+    /// B has servers 1, 2 and 3, and finishes. A has only servers 1 and 3, so it stays in the queue
+    /// until another follower acknowledges 7.
     pub(super) fn confirm_reads(&mut self) {
         let Role::Leader(leader) = &mut self.role else { return };
         if leader.reads.is_empty() {

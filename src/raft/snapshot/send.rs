@@ -7,6 +7,11 @@
 //! Unlike in Figure 13, each reply says how much the follower has stored. That bounds the chunks in
 //! flight and lets a transfer resume after a loss. When the snapshot is installed, an ordinary
 //! `AppendEntriesReply` reports the new match index.
+//!
+//! For example, with chunks of 1 MiB and a window of 3 MiB, the leader sends the chunks at offsets
+//! 0, 1 and 2 MiB and waits. The follower reports 1 MiB as stored, which lets the chunk at 3 MiB go
+//! out. Suppose the chunk at 1 MiB was lost. The follower cannot store the chunk at 2 MiB, so it
+//! reports 1 MiB again, with `gap` set. The leader then sends again from 1 MiB on.
 
 use crate::raft::event::Event;
 use crate::raft::message::{InstallSnapshot, InstallSnapshotReply};
