@@ -15,11 +15,12 @@ use super::types::{Bytes, Entry, EntryId, Index, NUMBER_MAX, Payload, SnapshotId
 #[doc(hidden)]
 pub use crate::compat::raft::message::*;
 
-/// The sequence number of a round of heartbeats within a term.
+/// The sequence number of heartbeats within a term. Public fields of this type are named `round`,
+/// after the "round of heartbeats" of the dissertation.
 ///
 /// An AppendEntries carries it, and the follower returns it in a *heartbeat ack*. That proves that
-/// the follower was still in the leader's term after the round began, which is what a read needs
-/// (diss. §6.4).
+/// the follower was still in the leader's term after the leader first sent this number, which is
+/// what a read needs (diss. §6.4).
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -7,8 +7,8 @@
 //! 1. The leader records its commit index as the *read index*. A new leader does not know how much
 //!    its predecessor committed, so the read index is at least that of its no-op, and the read
 //!    waits until the no-op commits.
-//! 2. It sends a round of heartbeats with a new sequence number and waits for acks from a majority.
-//!    Any number of reads share one round, and no disk is involved.
+//! 2. It sends heartbeats with a new sequence number and waits for acks from a majority. Any number
+//!    of reads share one sequence number, and no disk is involved.
 //! 3. Any server whose state machine has applied the read index can answer the read.
 //!
 //! A follower's request counts as its heartbeat ack. Suppose server 1 leads term 5 and a GET
@@ -37,9 +37,11 @@ pub struct UnconfirmedRead {
     pub read: ReadId,
     /// The read index. It covers every write that completed before the read arrived.
     pub index: Index,
-    /// The heartbeat sequence number to wait for. A majority must acknowledge it or a later one.
+    /// The heartbeat sequence number to wait for, which is called `seq` elsewhere. A majority must
+    /// acknowledge it or a later one.
     pub round: HeartbeatSeq,
-    /// The requester of the read: a follower, or the leader itself.
+    /// The requester of the read: a follower, or the leader itself. It is called `requester`
+    /// elsewhere.
     pub asker: ServerId,
 }
 
@@ -204,7 +206,7 @@ impl Leader {
     }
 
     /// The sequence number for a message that is being built now. It advances here rather than when
-    /// a read arrives, so that all reads that arrived in the meantime share the round.
+    /// a read arrives, so that all reads that arrived in the meantime share one number.
     pub(super) fn heartbeat_seq_to_send(&mut self) -> HeartbeatSeq {
         self.heartbeat_seq = self.heartbeat_seq.max(self.seq_needed_by_reads());
         self.heartbeat_seq
