@@ -24,14 +24,15 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const CHANGE_BYTES: u64 = 1 << 20;
 const QUIET_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A start also checks after this many entries, because overwrites keep the store's size.
+/// While the server starts, it also checks after this many entries, because overwrites fragment the
+/// heap without changing the store's size.
 const CHECK_ENTRIES: u64 = 32;
 
 /// What is copied at a time under the state machine's lock.
 const STEP_BYTES: usize = 256 * 1024;
 const STEP_PAUSE: Duration = Duration::from_micros(500);
 
-/// A start frees its empty pages after copying this much.
+/// While the server starts, it frees the empty pages after copying this much.
 const START_STEP_BYTES: usize = 4 << 20;
 
 /// What other threads share with the defragmenter.
@@ -58,7 +59,7 @@ impl Defragmenter {
         }
     }
 
-    /// MEMORY PURGE
+    /// Requests a pass, for MEMORY PURGE.
     pub fn request(&self) {
         self.is_requested.store(true, Relaxed);
     }

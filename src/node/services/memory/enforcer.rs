@@ -23,7 +23,8 @@ use crate::server::gateway::ClientId;
 /// How often the progress of all connections is sampled, unless most of the budget is free.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
-/// For this long after a refusal, one stuck pipeline may be ended in each sample.
+/// For this long after a request was refused for lack of memory, each sample may end one [stuck
+/// pipeline](super::policy::eviction::ClientLoad::is_deadlocked).
 const RECENT_REFUSAL: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
@@ -65,7 +66,8 @@ impl Enforcer {
         if node.config.limits.end_stuck_pipelines && self.is_overdraft_out_of_reach(node) {
             end_deadlock(node, now);
         }
-        // One more sample wakes the connections that have waited for the others.
+        // Take one more sample after the memory has been freed. It wakes the connections that were
+        // held back because the others held so much.
         let is_needed =
             mem::replace(&mut self.was_needed, budget.needs_enforcer()) || self.was_needed;
         let recent = self.timeout.filter(|(_, set_at)| now - *set_at <= STALL_TIMEOUT);
@@ -75,8 +77,8 @@ impl Enforcer {
         }
     }
 
-    /// Whether nobody could get the overdraft for as long as a client may pause. Each call counts
-    /// as one [`SAMPLE_INTERVAL`].
+    /// Whether nobody could get the overdraft for `limits.request_arrival_ms`. Each call counts as
+    /// one [`SAMPLE_INTERVAL`].
     fn is_overdraft_out_of_reach(&mut self, node: &Node) -> bool {
         if node.memory.budget.is_overdrawn() || may_overdraw(node) {
             self.lacking_for = Duration::ZERO;
@@ -96,8 +98,8 @@ fn may_overdraw(node: &Node) -> bool {
 
 /// Without the overdraft, clients that send their whole pipeline before they read can wait for each
 /// other indefinitely. The rest of the largest pipeline is then refused, so that its client reads.
-/// A client that has only paused looks the same, so this waits until another request has been
-/// refused. A request that is still waiting may yet be served.
+/// A client that will read later by itself looks the same, so nothing is done until another request
+/// has been refused. A request that is only waiting may yet be served.
 fn end_deadlock(node: &Node, now: Instant) {
     if node.memory.budget.refused_at().is_none_or(|at| at + RECENT_REFUSAL < now) {
         return;
@@ -125,7 +127,7 @@ fn end_deadlock(node: &Node, now: Instant) {
 /// Returns `false` if the next connection needs the overdraft, and the server has no memory for it.
 fn grant_reservations(node: &Node) -> bool {
     let budget = &node.memory.budget;
-    // Only as many as wait now: a connection may be back in the queue at once.
+    // Serve only as many connections as wait now, because a connection may queue again at once.
     let serve = |next: fn(&ClientBudget) -> Option<ClientId>, grant: fn(&mut Account) -> bool| {
         let waiters = (0..budget.waiting()).map_while(|_| node.clients.get(next(budget)?));
         waiters
@@ -184,7 +186,8 @@ pub fn evict_largest_unread(node: &Node) -> bool {
     true
 }
 
-/// Checks the socket. On a busy server, a connection also stalls while it waits for its driver.
+/// Whether the socket confirms that the client is the cause of the stall. On a busy server, a
+/// connection also stalls while it waits for its driver.
 fn is_caused_by_client(client: &Client, stall: Stall, now: Instant) -> bool {
     if stall.has_unread_replies {
         client.flush(&mut Vec::new(), ClientSocket::send_nonblocking);

@@ -22,17 +22,18 @@ const THREAD_RESIDENT_BYTES: u64 = 60 * 1024;
 #[derive(Default)]
 pub struct Gauge {
     pub plan: MemoryPlan,
-    /// What the process may use: its memory, or as much more as its settings ask for and the system
-    /// has.
+    /// What the process may use: the memory of the plan, or the sum of the shares if settings have
+    /// raised that higher, but never more than the system allows.
     pub(super) limit_bytes: u64,
     /// `None` on a system without `/proc`. Memory then never counts as short.
     statm: Option<File>,
     /// In the simulator: what the process takes besides the memory of its connections.
     pub modelled_bytes: OnceLock<AtomicU64>,
-    /// What the connections hold or have reserved, what they have only reserved, and what only
-    /// their clients can free.
+    /// What the connections hold or have reserved.
     pub(super) client_bytes: AtomicUsize,
+    /// The part of `client_bytes` that is only reserved.
     pub(super) unallocated_bytes: AtomicUsize,
+    /// See [`Measured::unread_bytes`].
     pub(super) unread_bytes: AtomicUsize,
     /// See [`Measured::stalled_bytes`]. It is as old as the last sample of the connections.
     pub(super) stalled_bytes: AtomicUsize,
@@ -53,7 +54,8 @@ pub struct Gauge {
     pub client_threads: AtomicU64,
 }
 
-/// Work whose memory cannot be counted. It is charged with what the process has grown by since.
+/// Work whose memory cannot be counted. It is charged with the growth of the process since the work
+/// began.
 #[derive(Default)]
 pub struct Activity {
     running: AtomicUsize,
@@ -75,7 +77,7 @@ impl Gauge {
         Gauge { limit_bytes: plan.memory_bytes, plan, ..Gauge::default() }
     }
 
-    /// It takes one system call.
+    /// Measures the memory now, at the cost of one system call.
     pub fn measure(&self) -> Measured<'_> {
         Measured {
             plan: &self.plan,
@@ -126,7 +128,8 @@ impl Gauge {
         memory.free_bytes() >= memory.needed_for_large(bytes)
     }
 
-    /// Has the pools give back what they have borrowed, until this much is free.
+    /// Asks the pools to give back what they have borrowed until `bytes` are free. The request
+    /// holds for the next tick only.
     pub fn demand(&self, bytes: u64) {
         self.wanted_bytes.fetch_max(bytes, Relaxed);
     }

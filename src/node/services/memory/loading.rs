@@ -78,8 +78,8 @@ pub fn load_or_verify(
     let client_bytes = node.memory.budget.used_bytes() as u64;
     let fits_beside = gauge.measure().may_fit_beside(file.length_bytes(), file.header().keys);
     if fits_beside || !is_store_within_plan(node) {
-        // The attempt measures the state. If it cannot fit at all, the old state is better than
-        // none.
+        // The attempt shows how much memory the state needs. If it would not fit even in place of
+        // the old state, the error is returned and the old state is kept.
         match load(gauge, file) {
             Err(LoadError::TooLarge { needed_bytes, limit_bytes, .. })
                 if needed_bytes <= limit_bytes + store_bytes + log_bytes + client_bytes =>

@@ -1,31 +1,69 @@
 //! Keeps the server within its [memory plan](crate::config::memory).
 //!
-//! The [`gauge`] measures, the [`policy`] decides, and the other files act. Memory is *short* if
-//! less is free than one entry may need, and what is free beyond that is *spare*. The whole policy:
+//! The [`gauge`] measures, the [`policy`] decides, and the other files act. Whoever lacks memory
+//! waits if possible. A client is *evicted* (disconnected) only if others need its memory.
 //!
-//! 1. A pool may always use its share, and borrows what is spare. When none is left, the pool that
-//!    has borrowed most gives way ([`shares`]).
-//! 2. The requests in progress take turns within the share of the clients ([`budget`]). What only
-//!    waits for a slow client is borrowed instead, and the kernel holds little of it
-//!    ([`socket_buffers`]). A client with many unread replies must read before it gets more.
-//! 3. Slow clients and one of the [`slow_reads`] may even use the memory of an entry, until an
-//!    entry or a large request *recalls* it. The read then starts again.
+//! # Terms
+//!
+//! - The plan divides the memory into *pools*, such as the clients and the log. A pool's *share* is
+//!   what it may always use. The clients' share is also called the [`budget`].
+//! - *Free* memory is the server's limit, minus what is in use, minus the share of the process,
+//!   which serves as a margin. The server tries to keep the share of one log entry free, because a
+//!   script may need that much. Memory is *short* if less is free. What is free beyond that is
+//!   *spare*.
+//! - What a pool holds beyond its share is *borrowed*.
+//! - A connection is *stalled* while it waits for its client to read or to send, and the client
+//!   makes next to no progress.
+//! - A connection's memory is *slow* if it only waits for the client. These are its unsent replies
+//!   once its socket is full, and all that it holds once it has stalled for 200 ms. (A *slow read*
+//!   is something else: a query that runs too long for the applier.)
+//! - A *recall* makes borrowers leave a given amount free. For the clients, it lasts until they are
+//!   back within their share.
+//! - The *overdraft* lets one holder at a time exceed a limit, so that holders who all wait for
+//!   more cannot deadlock. The connections have one overdraft, and the slow reads have another.
+//!
+//! # Rules
+//!
+//! 1. A pool borrows what is spare. When nothing is spare, the pool that has borrowed most must
+//!    shrink first ([`shares`]).
+//! 2. Requests in progress must fit in the clients' share. A request that does not fit waits for
+//!    its turn or for the overdraft, and is refused unexecuted if its deadline comes first. Only
+//!    slow memory is borrowed, and then does not count against that share. While other clients hold
+//!    much memory, a client with many unread replies must read before it is served further.
+//! 3. Slow memory, and the slow read that has the overdraft, may even take the memory that is kept
+//!    free for an entry, until an entry or a large request recalls it. A recalled read starts again
+//!    ([`slow_reads`]).
 //! 4. A client that has stalled for a second is evicted if its memory cannot be borrowed and others
-//!    need it ([`enforcer`]).
-//! 5. While memory is short, the applier waits for whatever is freed without its help: unread
-//!    replies, slow reads, a snapshot, or the garbage of the [`reclaimer`]. After a second, it
-//!    evicts the clients with the most unread replies. Reads and short commands need less memory,
-//!    and wait later ([`pressure`]).
-//! 6. A large request waits until its copies fit. Connections beyond their share are refused while
-//!    memory is short for good.
-//! 7. Writes slow down if they use up memory faster than a snapshot progresses ([`pacing`]).
-//! 8. If much memory belongs to no pool, the [`defragmenter`] copies the store. If that does not
-//!    help, writes that need memory are refused.
-//! 9. The leader's snapshot is loaded beside the old state if both fit, and otherwise in its place
-//!    ([`loading`]).
+//!    need that memory. The largest go first ([`enforcer`]).
+//! 5. While memory is short, the applier waits for memory that is freed without its help: unread
+//!    replies, slow reads, a snapshot, or the garbage of the [`reclaimer`]. If nothing of that kind
+//!    holds the memory, it goes on. After waiting a second for unread replies, it evicts the
+//!    clients with the most, even if they are reading. Reads and short commands wait only if less
+//!    than the share of the process is free ([`pressure`]).
+//! 6. A *large request*, which exceeds a quarter of the clients' share, waits until three times its
+//!    size is free for its copies.
+//! 7. New connections beyond their pool's share are refused if memory is short and no work in
+//!    progress will free any, or if nothing at all is free.
+//! 8. Writes slow down if they use up memory faster than a snapshot progresses ([`pacing`]).
+//! 9. If much memory belongs to no pool, the [`defragmenter`] copies the store. If that does not
+//!    help and memory is nearly used up, writes that need memory are refused.
 //!
-//! [`available`] finds the size of the server, and [`store_limit`] puts the store's limit into the
-//! entries that need it. A pool that drops or refuses is counted by its own feature.
+//! # Example
+//!
+//! On a server with 256 MiB, the shares are 64 MiB for an entry, 32 MiB for the clients and 16 MiB
+//! for the process. Suppose 186 MiB are in use, of which 90 MiB are replies to stalled clients.
+//! Then 256 - 186 - 16 = 54 MiB are free, so memory is short. The clients have borrowed 90 - 32 =
+//! 58 MiB. Rule 3 allows that, so nobody is evicted, and a GET is answered at once.
+//!
+//! Now a script commits. It may need 64 MiB, so the applier recalls that amount and waits. If the
+//! clients read their replies, the script runs and nothing is lost. If they stay stalled, they are
+//! evicted, the largest first, until the script can run. [`policy::borrowing`] has the arithmetic.
+//!
+//! # Other files
+//!
+//! [`available`] finds the size of the server, and [`socket_buffers`] limits what the kernel holds
+//! for connections. [`loading`] loads the leader's snapshot beside the old state if both fit, and
+//! otherwise in its place. [`store_limit`] puts the store's limit into the entries that need it.
 
 pub(crate) mod available;
 pub(crate) mod budget;
@@ -68,8 +106,9 @@ use crate::node::spawner::LazyThread;
 use crate::server::{LogRetention, Server};
 use crate::storage::disk::Urgency;
 
-/// A follower that has been sent a snapshot may lag by the size of the store, or else by this much.
-/// Otherwise a busy cluster with a small store would send it one snapshot after another.
+/// A follower that has been sent a snapshot may lag by the size of the store, or by this much if
+/// the store is smaller. Otherwise a busy cluster with a small store would send it one snapshot
+/// after another.
 const SMALL_STORE_LAG_BYTES: u64 = 1 << 30;
 
 /// The log's tail takes at most this fraction of the server's memory.
@@ -114,8 +153,9 @@ pub fn lend_to_log(node: &Node) {
         server.set_log_retention(LogRetention {
             tail_bytes: tail_bytes_max.min(borrowed_bytes),
             catch_up_bytes: bytes.min(server.store_memory_bytes().max(SMALL_STORE_LAG_BYTES)),
-            // The snapshot that frees these entries needs the other half. An operator who has
-            // lowered the tail wants little to be kept.
+            // A lagging member gets half of what is borrowed, because the snapshot that frees its
+            // entries needs the other half. An operator who has lowered `log_tail_bytes` wants
+            // little to be kept.
             lag_bytes: if set_tail_bytes < LOG_TAIL_BYTES { 0 } else { borrowed_bytes / 2 },
         });
     });
@@ -176,8 +216,8 @@ impl Memory {
         self.budget.limit_bytes / clients.count().max(1)
     }
 
-    /// The memory of ONCE and of the tombstones. While the applier is busy, these are the numbers
-    /// from the last call.
+    /// The memory of ONCE and then of the tombstones. While the applier is busy, these are the
+    /// numbers from the last call.
     pub fn state_bytes(&self, machine: &Mutex<StateMachine>) -> [u64; 2] {
         if let Some(it) = machine.try_lock_for(STATE_WAIT_MAX) {
             *self.state_bytes.lock() = [it.once_memory_bytes(), it.tombstone_memory_bytes()];

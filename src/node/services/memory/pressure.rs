@@ -84,7 +84,7 @@ pub fn wait_while(node: &Node, is_blocked: impl Fn() -> bool) {
     }
 }
 
-/// One step of a wait that has lasted `since` then.
+/// One step of a wait. `since` is kept between the steps, and is `None` while nothing is blocked.
 #[inline]
 pub fn is_still_blocked(
     node: &Node,
@@ -95,7 +95,9 @@ pub fn is_still_blocked(
     since.is_some()
 }
 
-/// Nobody waits longer for slow clients than for a stalled one. Returns the start of that timeout.
+/// Returns unused pages to the system. Once the wait has lasted [`STALL_TIMEOUT`], it also evicts
+/// the clients with the most unread replies, as far as they cause the wait. Returns the time from
+/// which the next timeout counts.
 #[cold]
 fn free_memory(node: &Node, since: Option<Instant>, is_blocked: &dyn Fn() -> bool) -> Instant {
     mimalloc::collect(true);

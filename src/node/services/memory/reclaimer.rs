@@ -23,7 +23,8 @@ const FREED_BYTES_PER_SECOND: f64 = 256.0 * 1024.0 * 1024.0;
 
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// The channel to the reclaimer. Its pool limits it.
+/// Passes garbage to the reclaimer. The channel has no capacity of its own:
+/// [`discard`](Self::discard) stops using it while the waiting garbage fills [`Pool::Garbage`].
 #[derive(Clone)]
 pub struct Reclaimer {
     queue: Sender<(Garbage, u64)>,
@@ -44,8 +45,8 @@ impl Reclaimer {
         })
     }
 
-    /// If the pool is full, the caller frees the garbage itself. Until then the pool takes any
-    /// amount, so that a FLUSHALL takes no time.
+    /// Queues the garbage, or frees it on the calling thread if the pool is full. A pool that is
+    /// not full accepts garbage of any size, so that a FLUSHALL takes no time.
     pub fn discard(&self, garbage: Garbage) {
         let (bytes, waiting_bytes) = (garbage.memory_bytes(), &self.gauge.garbage_bytes);
         let used_bytes = waiting_bytes.load(Relaxed) as usize;

@@ -1,8 +1,8 @@
-//! A pool's share is a floor: the pool may borrow the memory that is *spare*, which is what remains
-//! free beyond the share of one entry. When none is spare, the pool that has borrowed most gives
-//! way, and the others may grow only as far as that pool has.
+//! Lends the spare memory to the pools that need more than their share. When nothing is spare, the
+//! pool that has borrowed most must shrink. The others may borrow only as much as that pool may
+//! keep.
 //!
-//! The ticker measures what is spare. In between, each pool deducts what it borrows.
+//! The ticker measures what is spare. Between two ticks, each pool deducts what it borrows.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -19,8 +19,9 @@ use crate::node::clock;
 pub struct Shares {
     /// Negative if this much must be given back.
     spare_bytes: AtomicIsize,
-    /// The most that a pool has borrowed since the last tick, and in the tick before. An idle pool
-    /// cannot give way, and so does not count.
+    /// The most that a pool has borrowed since the last tick, and in the tick before. A pool
+    /// shrinks only when it checks its limit, so a pool that has not checked it lately does not
+    /// count.
     largest_bytes: AtomicUsize,
     last_largest_bytes: AtomicUsize,
     /// When each pool has last waited, dropped or refused.

@@ -18,7 +18,8 @@ use crate::node::context::Node;
 use crate::server::gateway::ClientId;
 use crate::transport::socket::{is_writable, limit_unsent_bytes};
 
-/// The amounts are these fractions of the memory.
+/// The output of all sockets, and the growth of their receive buffers, may take these fractions of
+/// the server's memory.
 const OUTPUT_DIVISOR: u64 = 32;
 const INPUT_DIVISOR: u64 = 16;
 
@@ -32,7 +33,8 @@ const INITIAL_INPUT_BYTES: usize = 128 * 1024;
 /// Only a connection whose reads are this long makes its buffer grow.
 pub const LONG_INPUT_BYTES: usize = 4096;
 
-/// A socket keeps what it has accepted when its part shrinks, so the first parts must not be large.
+/// The amount for output is divided into at least this many parts. A socket keeps what it has
+/// accepted when its part shrinks, so the first connections must not get large parts.
 const PARTS_MIN: usize = 32;
 
 /// With less, a long reply would take many more system calls.

@@ -80,7 +80,8 @@ impl Account {
         self.charge();
     }
 
-    /// Reports what the connection may borrow, and what it has yet to send.
+    /// Reports the connection's slow memory, what it has yet to send, and whether its socket is
+    /// full.
     pub fn wait_for_client(&mut self, slow_bytes: usize, unsent_bytes: usize, is_full: bool) {
         let (Account { budget, parts, .. }, unread_bytes) = (self, slow_bytes.max(unsent_bytes));
         replace_charge(&budget.slow_bytes, &mut parts.slow_bytes, slow_bytes);
@@ -141,8 +142,9 @@ impl Account {
     /// 3. It ends when the holder has no reservation, and has given back what it took: its replies
     ///    are sent, and that work is over ([`end_overdraft`](Self::end_overdraft)).
     ///
-    /// If it ended sooner, it would pass from one connection to the next, each leaving more memory
-    /// held. A holder that stalls borrows its memory instead, or is evicted.
+    /// If the overdraft ended sooner, it would pass from one connection to the next, each leaving
+    /// more memory held. A holder that stalls loses the overdraft if its memory can be borrowed,
+    /// and can be evicted otherwise.
     pub fn grant(&mut self) -> bool {
         let Some((_, total_bytes)) = self.wanted else { return true };
         let budget = Arc::clone(&self.budget);
@@ -195,7 +197,8 @@ impl Account {
         self.has_overdraft
     }
 
-    /// Whether the connection has the overdraft, which it then uses for reading ahead.
+    /// Returns whether the connection has the overdraft. If so, records that it reads ahead with
+    /// it.
     pub fn read_ahead_on_overdraft(&mut self) -> bool {
         self.is_long_overdraft = self.has_overdraft;
         self.has_overdraft

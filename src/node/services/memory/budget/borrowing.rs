@@ -1,4 +1,4 @@
-//! What only waits for a slow client is borrowed, by the rule of [`shares`](super::super::shares).
+//! The slow memory of the connections is borrowed, by the rule of [`shares`](super::super::shares).
 //!
 //! With `limits.client_memory_bytes`, a connection borrows only for the replies that its socket
 //! would hold if [`socket_buffers`](super::super::socket_buffers) did not limit it.
@@ -36,7 +36,7 @@ impl ClientBudget {
         }
     }
 
-    /// Makes the connections leave this much free, for as long as they go on borrowing.
+    /// Makes the connections leave this much free, until they have stopped borrowing.
     pub fn recall(&self, bytes: u64) {
         let recalled_bytes = &mut self.borrowing.lock().recalled_bytes;
         *recalled_bytes = bytes.max(*recalled_bytes);
@@ -75,8 +75,9 @@ impl ClientBudget {
         if self.lends_freely() { usize::MAX } else { self.sockets.shortfall_bytes() }
     }
 
-    /// Whether memory should be borrowed for further replies to a client that has yet to read
-    /// `unsent_bytes`. Otherwise its requests can wait, which loses nothing.
+    /// Whether to execute further requests of a client that has yet to read `unsent_bytes`. That is
+    /// allowed while a socket of the usual size would hold those bytes, and the connections hold at
+    /// most half of what they may. Otherwise the requests can wait, which loses nothing.
     pub fn lends_for_more(&self, unsent_bytes: usize) -> bool {
         unsent_bytes < USUAL_SOCKET_BYTES
             && self.used_bytes() <= self.allowed_bytes.load(Relaxed) / 2

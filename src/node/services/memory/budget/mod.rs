@@ -1,4 +1,5 @@
-//! The one memory budget of all client connections (`limits.client_memory_bytes`).
+//! The memory budget that all client connections share (`limits.client_memory_bytes`). It is the
+//! share of their pool. The [memory service](super) defines the terms.
 //!
 //! Each connection has an [`Account`], to which it charges what it holds: received bytes, queued
 //! transactions, unanswered requests and unsent replies.
@@ -11,9 +12,8 @@
 //!   separately, so it stays available when large connections have exceeded the budget.
 //! - The budget may be held by connections that all wait for more. One connection at a time may
 //!   therefore exceed it (the *overdraft*; see [`Account::grant`] for how long).
-//! - Stored values in replies are charged when they arrive, without a reservation. The
-//!   read window of the [reply queue](crate::node::client::reply_queue)
-//!   limits how many arrive at once.
+//! - Stored values in replies are charged when they arrive, without a reservation. The read window
+//!   of the [reply queue](crate::node::client::reply_queue) limits how many arrive at once.
 //! - What only waits for a slow client does not count, as far as it can be [borrowed](borrowing).
 //! - The thread `client-memory` serves the waiting connections, and evicts those that hold counted
 //!   memory without making progress.
@@ -70,7 +70,7 @@ const READ_AHEAD_QUARTERS: usize = 3;
 #[derive(Default)]
 pub struct ClientBudget {
     pub limit_bytes: usize,
-    /// The limit is a setting.
+    /// The operator has set `limits.client_memory_bytes`, which restricts borrowing.
     is_explicit: bool,
     pool: PoolLimit,
     /// The limit, plus what may be borrowed.
@@ -80,6 +80,7 @@ pub struct ClientBudget {
     small_bytes: AtomicUsize,
     /// What waits for slow clients. A shared value counts for each of them.
     slow_bytes: AtomicUsize,
+    /// The number of connections whose socket has been full since their output was last empty.
     full_sockets: AtomicUsize,
     pub sockets: SocketBuffers,
     /// Locked after a connection and the change buffer, never before them.
@@ -171,7 +172,8 @@ impl ClientBudget {
         self.used_bytes() > self.limit_bytes / PLENTIFUL_DIVISOR || self.waiting() > 0
     }
 
-    /// Whether more is used than the overdraft and a burst of replies explain.
+    /// Whether the limit is exceeded by more than twice the limit or twice the longest reply,
+    /// whichever is larger. The overdraft and a burst of replies do not explain that much.
     pub fn is_far_exceeded(&self) -> bool {
         let margin_bytes =
             self.limit_bytes.max(crate::config::limits::REPLY_BYTES_MAX).saturating_mul(2);

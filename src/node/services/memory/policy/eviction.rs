@@ -1,15 +1,17 @@
-//! Whom to evict. A connection goes only if its client makes no progress, its memory cannot be
-//! borrowed, others need memory, and the eviction helps them. The largest go first.
+//! Decides which clients to evict. A connection is evicted only if it has stalled, its memory
+//! cannot be borrowed, others need memory, and the eviction helps them. The largest go first.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
-/// How long a connection may stall.
+/// How long a connection may stall before it can be evicted. The timeout of the largest connections
+/// falls to the minimum while evictions do not free enough.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 const STALL_TIMEOUT_MIN: Duration = Duration::from_millis(250);
 
-/// A connection is spared while one that is this many times larger has stalled too. All are spared
-/// if the budget is this many times larger than what they hold together.
+/// A connection is not evicted while a stalled connection is more than this many times larger. Nor
+/// is it evicted if the budget is more than this many times what it and all smaller stalled
+/// connections hold. Neither exception applies to the holder of the overdraft.
 const SIZE_RATIO_MAX: usize = 16;
 
 /// A connection counts as a borrower if less than this fraction of its memory is not borrowed. That
@@ -30,7 +32,7 @@ pub struct Stall {
     pub repeated_bytes: usize,
     /// For how long it has been seen to make no progress.
     pub duration: Duration,
-    /// It waits for the client to read, and not to send.
+    /// It waits for the client to read. Otherwise it waits for input, or is blocked on a key.
     pub has_unread_replies: bool,
     /// It also waits for a reservation.
     pub is_waiting: bool,
@@ -41,6 +43,7 @@ pub struct Stall {
 /// The budget of the connections at one moment.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientLoad {
+    /// The clients' share.
     pub limit_bytes: usize,
     /// The limit, plus what may be borrowed.
     pub allowed_bytes: usize,
@@ -49,10 +52,12 @@ pub struct ClientLoad {
     pub slow_bytes: usize,
     /// The connections that wait for a reservation.
     pub waiting: usize,
+    /// An entry or a large request has recalled memory from the connections.
     pub is_recalled: bool,
 }
 
 impl ClientLoad {
+    /// The slow memory that fits between the limit and `allowed_bytes`.
     fn borrowable_bytes(&self) -> usize {
         self.slow_bytes.min(self.allowed_bytes.saturating_sub(self.limit_bytes))
     }
@@ -61,8 +66,17 @@ impl ClientLoad {
         self.used_bytes.saturating_sub(self.borrowable_bytes())
     }
 
-    /// What the connection has not borrowed. Its `slow_bytes` count as borrowed if the slow clients
-    /// can borrow most of their memory, and leave the others half of the budget.
+    /// The part of the connection's memory that does not count as borrowed.
+    ///
+    /// The connections borrow as one pool, so no borrowed byte belongs to a particular connection.
+    /// Either the slow memory of every connection counts as borrowed, or none does. It counts as
+    /// borrowed if the excess, which is the slow memory that cannot be borrowed, is at most half of
+    /// all slow memory and takes at most half of the limit.
+    ///
+    /// For example, with a limit of 32 MiB and 200 MiB allowed, 168 MiB can be borrowed. With 180
+    /// MiB of slow memory, the excess is 12 MiB. Requests can take turns in the rest of the limit,
+    /// so the slow memory counts as borrowed. With 195 MiB, the excess of 27 MiB leaves them too
+    /// little, so each stalled connection counts in full and may be evicted.
     fn unborrowed_of(&self, stall: Stall) -> usize {
         let can_borrow = self.slow_bytes - self.borrowable_bytes()
             <= self.borrowable_bytes().min(self.limit_bytes / 2);
@@ -99,8 +113,10 @@ impl ClientLoad {
         stalled
     }
 
-    /// Whether a candidate must still go, after the evictions before it. The others can exceed the
-    /// budget without waiting, because a single GET needs no reservation.
+    /// Whether a candidate must still be evicted, after the evictions before it. Its memory is
+    /// needed if another connection waits, if the others exceed the limit by themselves, or if a
+    /// recall is not yet met. The others can exceed the limit without waiting, because a single GET
+    /// needs no reservation.
     pub fn needs_memory_of(&self, stall: Stall) -> bool {
         let is_needed = self.waiting > usize::from(stall.is_waiting)
             || self.counted_bytes().saturating_sub(self.counted_of(stall)) > self.limit_bytes
@@ -108,9 +124,13 @@ impl ClientLoad {
         is_needed && !self.lends_to(stall)
     }
 
-    /// Whether the connections that wait for more memory before they free any are the main reason
-    /// why there is none. They need not hold all of it, because they may queue behind a large
-    /// request that waits for theirs.
+    /// Whether the stuck pipelines, which hold `stuck_bytes`, are the main reason why the budget is
+    /// used up. They need not hold all of it, because they may queue behind a large request that
+    /// waits for their memory.
+    ///
+    /// A pipeline is *stuck* if the server has no memory for the rest of its input, and its client
+    /// has read nothing for `limits.request_arrival_ms`. A client that sends everything before it
+    /// reads would wait like this forever.
     pub fn is_deadlocked(&self, stuck_bytes: usize) -> bool {
         stuck_bytes > (self.counted_bytes() / 2).max(self.limit_bytes / DEADLOCK_DIVISOR)
     }
@@ -122,8 +142,9 @@ impl ClientLoad {
         is_exhausted.then(|| STALL_TIMEOUT_MIN.max(timeout / 2))
     }
 
-    /// Whether a listener with this backlog gets no further message. Messages cannot wait, so there
-    /// is no timeout. `fair_bytes` is its part of the budget, and it may borrow `slow_bytes_max`.
+    /// Whether to drop a listener, such as a subscriber, that has a backlog of `bytes`. Messages
+    /// cannot wait, so there is no timeout. `fair_bytes` is the listener's part of the budget, and
+    /// it may borrow `slow_bytes_max`.
     pub fn drops_listener(&self, bytes: usize, fair_bytes: usize, slow_bytes_max: usize) -> bool {
         let borrowed_bytes = if self.used_bytes > self.allowed_bytes { 0 } else { slow_bytes_max };
         let is_exceeded = self.counted_bytes() > self.limit_bytes;

@@ -1,9 +1,10 @@
 //! Decides when the store is defragmented, and refuses growth if that does not help.
 //!
 //! A page of the allocator holds values of one size, and stays resident while any of them lives.
-//! When sizes drift, a few survivors keep many pages, which no pool counts. A *pass* copies all
-//! values in small steps. What is still uncounted afterwards is the
-//! *baseline*. Only growth beyond it starts another pass, unless a slow read has shared the values.
+//! When the sizes of values change over time, a few old values keep many pages resident, which no
+//! pool counts. A *pass* copies all values in small steps. What is still uncounted afterwards is
+//! the *baseline*. Only growth beyond the baseline starts another pass, unless the last pass had to
+//! skip values that a slow read was using.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -11,7 +12,8 @@ use std::time::{Duration, Instant};
 use super::Measured;
 use crate::config::memory::Pool;
 
-/// A pass must stand to gain this fraction of the store or of the memory, and at least the minimum.
+/// A pass must be able to gain the smaller of these fractions of the store and of the memory, and
+/// at least the minimum.
 const GAIN_DIVISOR: u64 = 4;
 const GAIN_MEMORY_DIVISOR: u64 = 12;
 const GAIN_BYTES_MIN: u64 = 8 << 20;
@@ -48,8 +50,8 @@ pub fn least_gain_bytes(memory: &Measured, store_bytes: u64) -> u64 {
 impl Fragmentation {
     /// Records a measurement. Returns whether to refuse writes that need more memory.
     pub fn observe(&mut self, memory: &Measured, counts: PoolCounts, now: Instant) -> bool {
-        // A snapshot is charged with all growth, and a slow read in advance. Both hide
-        // fragmentation.
+        // A snapshot is charged with all growth of the process, and a slow read is charged in
+        // advance. Both make the uncounted memory look smaller, which must not lower the baseline.
         if !memory.has_snapshot {
             self.baseline_bytes =
                 self.baseline_bytes.min(counts.uncounted_bytes + counts.slow_read_bytes);

@@ -1,7 +1,7 @@
 //! The decisions about memory, as plain functions of what was [`Measured`].
 //!
-//! Nothing here reads a clock or the process, so `tests.rs` has each past fault as a row of a
-//! table.
+//! Nothing here reads a clock or measures the process, so `tests.rs` can check each decision with a
+//! table of situations.
 
 pub mod borrowing;
 pub mod eviction;
@@ -47,15 +47,16 @@ pub struct Measured<'a> {
     pub thread_bytes: u64,
     /// What slow reads are about to allocate.
     pub reserved_bytes: u64,
-    /// The work whose end will free memory.
+    /// This flag and the next three say which work is in progress that will free memory at its end.
     pub has_snapshot: bool,
     pub has_entry: bool,
     pub has_slow_reads: bool,
     pub has_garbage: bool,
-    /// What the connections hold or have reserved, and how much of it only clients can free.
+    /// What the connections hold or have reserved.
     pub client_bytes: u64,
+    /// The part of that memory which only the clients can free, by reading or by sending.
     pub unread_bytes: u64,
-    /// The borrowable memory of the clients that have stalled for long enough to be evicted.
+    /// The slow memory of the connections that have stalled for long enough to be evicted.
     pub stalled_bytes: u64,
 }
 
@@ -86,7 +87,8 @@ pub enum Wait {
     Garbage,
 }
 
-/// What must be free for the copies of a request. Those of a small one fit in the pool of the log.
+/// What must be free for the copies of a large request. `None` for any other request, whose copies
+/// fit in the pool of the log.
 pub fn copies_bytes(budget_bytes: usize, request_bytes: usize) -> Option<u64> {
     (request_bytes > budget_bytes / LARGE_REQUEST_DIVISOR)
         .then_some(REQUEST_COPIES * request_bytes as u64)
@@ -120,7 +122,8 @@ impl Measured<'_> {
         self.free_bytes() < self.share(pool)
     }
 
-    /// What is free beyond `kept_bytes`. The margin keeps a borrower from making memory short.
+    /// What is free beyond `kept_bytes` and a margin. It is negative if borrowers must give memory
+    /// back.
     pub fn spare_bytes(&self, kept_bytes: u64) -> isize {
         let signed = |bytes: u64| isize::try_from(bytes).unwrap_or(isize::MAX);
         signed(self.free_bytes())
@@ -133,9 +136,10 @@ impl Measured<'_> {
         self.margin_for_large() + if self.has_snapshot { 2 * bytes } else { bytes }
     }
 
-    /// A large request and a script can run at once, and both count on the memory for an entry.
-    /// While stalled clients borrow, the request therefore needs that much in addition to its own.
-    /// If less is free, those clients are evicted first.
+    /// A large request and a script can run at once, and both count on the memory for an entry. So
+    /// if the connections exceed their share, and stalled connections hold more than half a share,
+    /// the request needs an entry's share in addition to its own memory. If less is free, those
+    /// clients are evicted first.
     fn margin_for_large(&self) -> u64 {
         let share_bytes = self.share(Pool::Clients);
         let have_borrowed = self.client_bytes > share_bytes && self.stalled_bytes > share_bytes / 2;
@@ -153,8 +157,10 @@ impl Measured<'_> {
         self.has_slow_reads || self.has_snapshot || self.has_entry || self.has_garbage
     }
 
-    /// Beyond their share, connections must leave the memory for an entry. A shortage that passes
-    /// by itself is no reason to refuse one, unless nothing is left.
+    /// Whether to accept a connection while `open` others exist. Beyond their share, connections
+    /// must leave the memory for an entry free. A shortage that will pass by itself is no reason to
+    /// refuse a connection, unless nothing is left. It will pass if work is in progress, or if
+    /// requests and replies hold more than half of the clients' share.
     pub fn admits_connection(&self, open: u64) -> bool {
         let is_passing =
             self.will_free_memory() || self.client_bytes > self.share(Pool::Clients) / 2;
@@ -164,12 +170,13 @@ impl Measured<'_> {
             || self.unused_bytes() > if is_passing { 0 } else { entry_bytes }
     }
 
-    /// Whether less than `wanted_bytes` is free because of slow clients. The requests of other
-    /// clients would not be freed by waiting.
+    /// Whether less than `wanted_bytes` is free because of slow clients. More than half of the
+    /// tolerated amount must be unread, because the memory of requests in progress is not freed
+    /// while the applier waits.
     ///
-    /// Replies are charged only when they exist, and one connection may exceed the share anyway. So
-    /// usually only twice the share shows that clients do not keep up. But a fragmented heap may
-    /// not leave that much, so the amount falls with the free memory, down to half the share.
+    /// Replies are charged only when they exist, and the overdraft exceeds the share anyway. So the
+    /// connections are usually tolerated up to twice their share. But a fragmented heap may not
+    /// leave that much, so the tolerated amount falls with the free memory, down to half the share.
     pub fn must_clients_free(&self, wanted_bytes: u64) -> bool {
         let share_bytes = self.share(Pool::Clients);
         let tolerated_bytes =
@@ -202,7 +209,7 @@ impl Measured<'_> {
         file_bytes + keys * EXTRA_BYTES_PER_KEY + self.share(Pool::Entry) <= self.free_bytes()
     }
 
-    /// Whether that attempt is sure to leave the memory for an entry.
+    /// Whether loading the snapshot beside the old state is sure to leave the memory for an entry.
     pub fn surely_fits_beside(&self, file_bytes: u64) -> bool {
         self.may_fit_beside(MEMORY_PER_FILE_BYTE * file_bytes, 0)
     }

@@ -26,10 +26,13 @@ pub const FULL_PAUSE: Duration = Duration::from_millis(500);
 
 /// The headroom of one snapshot.
 pub struct Headroom {
-    /// Where memory cannot be measured, only this limits the headroom.
+    /// The size of the log at which no headroom is left. Where memory cannot be measured, only this
+    /// limits the headroom.
     pub log_bytes_max: u64,
-    /// The free memory that is no headroom: the share of an entry, if the store leaves enough.
+    /// The free memory that does not count as headroom: the share of an entry, but at most half of
+    /// what the store leaves.
     kept_bytes: u64,
+    /// The largest headroom so far, with which the present headroom is compared.
     most_bytes: u64,
     pub is_urgent: bool,
 }

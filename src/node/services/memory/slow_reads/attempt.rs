@@ -1,10 +1,10 @@
 //! Runs one slow read, and charges it for memory as it grows.
 //!
 //! A read may use the pool's share, and whatever is spare. One read at a time may also use the
-//! memory that is kept free for an entry (the *overdraft*), until the applier recalls it. A read
-//! that gets no more memory frees all that it has and starts again, so reads never deadlock. Its
-//! last start makes the applier wait for a moment, or a stream of small scripts would keep the read
-//! from ever finishing.
+//! memory that is kept free for an entry (the overdraft), until the applier recalls it. A read that
+//! gets no more memory frees all that it has and starts again, so reads never deadlock. After its
+//! last restart, a read ignores recalls for a while and the applier waits. Otherwise a stream of
+//! small scripts would keep the read from ever finishing.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -31,8 +31,8 @@ const VISITS_PER_CHECK: usize = 4096;
 const STEP_DIVISOR: u64 = 16;
 const STEP_BYTES_MIN: u64 = 32 * 1024;
 
-/// A step of this size is followed while it is allocated. Otherwise it would count twice, as
-/// reserved and as resident, and make memory look short.
+/// For a step of at least this size, the reservation shrinks as the memory is allocated. Otherwise
+/// the step would count twice, as reserved and as resident, and make memory look short.
 const LARGE_STEP_BYTES: u64 = 4 << 20;
 
 /// For the choice of a level, this much memory counts as one visit.
@@ -40,17 +40,18 @@ const BYTES_PER_VISIT: usize = 256;
 
 const RESTARTS_MAX: u32 = 3;
 
-/// A last start ignores recalls for this fraction of the deadline of the requests that wait.
+/// After its last restart, a read ignores recalls for this fraction of the request deadline.
 const LAST_START_DEADLINE_DIVISOR: u64 = 2;
 
 /// Time for the applier to go on, and for the other pools to give back what they have borrowed.
 const RESTART_PAUSE: Duration = Duration::from_millis(50);
 
-/// A longer wait is listed as a problem. A Redis client that has ended its input gets this long
-/// for its reply, and its read then gets the lowest priority.
+/// A read that has waited longer for a thread is listed as a problem. After this time, a Redis
+/// client that has closed its sending side may be gone, so its read gives way to the reads of other
+/// clients.
 const LONG_WAIT: Duration = Duration::from_secs(1);
 
-/// It is not TRYAGAIN, because later requests of the pipeline may have been executed.
+/// This error is not TRYAGAIN, because later requests of the pipeline may have been executed.
 const NO_MEMORY: &str = "OOM this read needs more memory than the server has free; read again \
     later, or in smaller parts";
 
