@@ -12,13 +12,16 @@
 //! Lookups can also overlap their misses: a caller that knows the next keys prefetches them all at
 //! once.
 //!
+//! Sixteen consecutive rows form a [row group](row_group), which is allocated and shared as a unit.
+//! The three ordered indexes are [B+ trees](tree). Only they have leaves.
+//!
 //! Rows are dense: when a key is removed, the last row moves into the gap. Deleting keys therefore
 //! frees whole row groups, whichever keys they are. Row numbers depend on a server's history and
 //! are not part of the state. Tables are equal if they hold the same keys and values.
 //!
 //! The rows and the three trees are copy-on-write. The hash index is not, so a clone has none and
-//! looks keys up in the order. That is fast enough for snapshots and slow queries. A clone that a
-//! transaction rolls back to takes over the index of the table that it replaces.
+//! looks keys up in the tree `order`. That is fast enough for snapshots and slow queries. A clone
+//! that a transaction rolls back to takes over the index of the table that it replaces.
 //!
 //! Adding keys during a snapshot copies the nodes of the ordered indexes. The old nodes are freed
 //! afterwards, but they share pages with live ones, so that memory stays resident until it is

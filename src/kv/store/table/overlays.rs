@@ -1,14 +1,14 @@
-//! Finds the overlays of the [row groups](super::row_group) again, to fold them when their clone is
-//! gone.
+//! Remembers which [row groups](super::row_group) have an overlay, so that the overlays can be
+//! folded once the clone of the table is gone.
 //!
-//! No limit counts an overlay. A script that writes many keys makes a clone, so scripts alone would
-//! leave an overlay in most row groups.
+//! No memory limit counts an overlay. A script that writes many keys clones the table, so without
+//! this list, scripts alone would leave an overlay in most row groups.
 
 use triomphe::Arc;
 
 use super::{BRANCH_GROUPS, Rows, Table};
 
-/// Each entry folds the overlays of the entry before it, and this many older ones.
+/// Each log entry folds the overlays that the entry before it has made, and this many older ones.
 const OLD_OVERLAYS_PER_ENTRY: usize = 64;
 
 /// The row groups that may have an overlay. The defragmenter finds any others.

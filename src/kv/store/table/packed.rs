@@ -6,7 +6,7 @@ use triomphe::Arc;
 
 use super::row::{REFERENCE_COUNT_BYTES, allocated_bytes};
 
-/// A write that changes the length of a row moves the later rows of its row group.
+/// A row group is small, because a write that changes the length of a row moves all later rows.
 pub(super) const GROUP_ROWS: usize = 16;
 
 /// New buffers are copied from here. It is longer than a row group of the longest rows.

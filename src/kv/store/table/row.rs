@@ -1,7 +1,7 @@
 //! A row: its parts, the encoding of its header, its hash and its size.
 //!
-//! An allocation for each key and value would cost more than most of them are long. A row is
-//! therefore a sequence of bytes in the buffer of a [row group](super::row_group):
+//! Most keys and values are shorter than the overhead of an allocation. A row is therefore a
+//! sequence of bytes in the buffer of a [row group](super::row_group):
 //!
 //! ```text
 //! key length │ key │ flags │ version │ deadline, if any │ digest, if cached │ value
@@ -26,7 +26,8 @@ const VERSION_MASK: u8 = 0b111;
 const DEADLINE_SHIFT: u32 = 4;
 const HAS_DIGEST: u8 = 0b1000;
 
-/// A row whose version outgrows its length moves the rows after it, which should be rare.
+/// A version takes at least this many bytes. When a version needs another byte, the later rows of
+/// its group must move, which should be rare.
 const VERSION_BYTES_MIN: usize = 3;
 
 /// A longer key has an allocation of its own.
@@ -176,7 +177,8 @@ impl RowHeader {
         let mut encoded = EncodedHeader { bytes: [0; _], length: 1 };
         let mut flags = encoded.push(self.version, VERSION_BYTES_MIN) - 1;
         if let Some(deadline) = self.deadline {
-            // The top bit selects the clock. Left there, it would make every time of day long.
+            // The top bit selects the clock. It is rotated to the bottom, or every deadline on the
+            // time-of-day clock would take eight bytes.
             flags |= encoded.push(u64::from(deadline).rotate_left(1), 1) << DEADLINE_SHIFT;
         }
         if let Some(digest) = self.digest {

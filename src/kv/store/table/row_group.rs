@@ -1,5 +1,5 @@
-//! A *row group* holds a few [rows](super::row): their bytes in one buffer, and what is large
-//! beside it.
+//! A *row group* holds a few [rows](super::row). Their bytes are in one buffer, and their large
+//! keys and values are in a list beside it.
 //!
 //! A clone shares the buffer. While it does, a written row goes into an *overlay*, which is a
 //! second buffer with only the rows that differ. Otherwise a few scattered writes during a snapshot
@@ -19,8 +19,8 @@ use crate::kv::store::scan_order::{ScanKey, scan_position};
 use crate::kv::store::value::StoredString::Plain;
 use crate::kv::store::value::{Found, Value, Versioned};
 
-/// One more written row makes the row group copy its buffer. This bounds the memory that no limit
-/// counts.
+/// An overlay holds at most this many rows. A write to a further row copies the shared buffer
+/// instead. No memory limit counts overlays, so they must stay small.
 const OVERLAY_ROWS_MAX: usize = GROUP_ROWS / 4;
 
 /// Up to [`GROUP_ROWS`] rows.
@@ -199,7 +199,9 @@ impl RowGroup {
         packed.splice(at, part, pieces);
     }
 
-    /// The overlay, with a copy of row `at`, or else the buffer after folding.
+    /// The buffer in which row `at` may be changed. While a clone shares the main buffer, that is
+    /// the overlay, which gets a copy of the row. Otherwise, or if the overlay is full, it is the
+    /// main buffer, after the overlay has been folded into it.
     fn buffer_to_write(&mut self, at: usize) -> &mut Packed {
         let is_full =
             |overlay: &Packed| !overlay.has(at) && overlay.rows().count() == OVERLAY_ROWS_MAX;

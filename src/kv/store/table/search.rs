@@ -5,7 +5,8 @@
 
 use std::hint::black_box;
 
-/// Each round compares the items at its distance, between two items of the round before.
+/// The distance between the items that each round compares. A round searches only the gap that the
+/// round before has left.
 const STEPS: [usize; 3] = [16, 4, 1];
 
 /// Like `partition_point`. `prefetch` reads the memory that `is_below` needs.

@@ -113,7 +113,7 @@ impl Rows {
         Tree::from_sorted(&entries, self)
     }
 
-    /// The rows of either vector, in ascending order, but for those in row groups that both share.
+    /// The row numbers of either vector, in ascending order, except those in shared row groups.
     fn not_shared_with(&self, other: &Rows) -> impl Iterator<Item = RowNumber> {
         let (common, all) = (self.len.min(other.len), self.len.max(other.len));
         let is_shared =
