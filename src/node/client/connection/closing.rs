@@ -108,7 +108,8 @@ impl Connection {
                 self.end_wait_with(error);
                 self.session.has_partial_request()
             }
-            // Any other driver may be blocked in a read, and could not end the lingering.
+            // Linger only if the driver waits or an answer will wake it. Otherwise it may be
+            // blocked in a read, and could not end the lingering.
             Close::SentAway => self.is_waiting || self.replies.awaits_answer(),
             Close::TooSlow(messages) => {
                 self.log_closing(format!("it does not read {messages}"));

@@ -22,7 +22,7 @@ pub struct Disconnect {
     pub is_client_gone: bool,
     /// The last submitted write that takes a job or a lock.
     pub(super) last_taking_slot: Option<Slot>,
-    /// The writes that were not executed, and of which the client may never learn that.
+    /// The number of writes that were not executed, which the client may never learn.
     pub dropped_writes: usize,
 }
 
@@ -32,7 +32,8 @@ impl Connection {
         self.disconnect.is_client_gone = true;
         // After a timeout, the client may have given up and repeated its writes long ago.
         let has_closed = matches!(error, ErrorKind::BrokenPipe | ErrorKind::ConnectionReset);
-        // The gateway drops such a request if the connection ends before it has started.
+        // A write that takes a job or a lock is in flight. The gateway drops that write if the
+        // connection ends before the write has started.
         let is_taking =
             self.disconnect.last_taking_slot.is_some_and(|it| !self.replies.has_encoded(it));
         let has_ended = matches!(self.phase, Phase::Lingering { .. } | Phase::Closed);

@@ -97,7 +97,7 @@ impl Connection {
         self.access.registration.is_some()
     }
 
-    /// Whether such a connection must read its replies before it is served further.
+    /// Whether an unauthenticated connection must read its replies before it is served further.
     pub(super) fn has_too_many_unread_replies(&self) -> bool {
         self.is_unauthenticated() && self.replies.unsent_bytes() >= UNAUTHENTICATED_REPLY_BYTES_MAX
     }

@@ -48,19 +48,21 @@ const READ_AHEAD_REPLY_BYTES_MAX: usize = 1024 * 1024;
 /// A client that does not read is still sending if this much has arrived.
 const SENDING_BYTES_MIN: usize = 64 * 1024;
 
-/// After this time without progress, all that a connection holds only waits for its client.
+/// Once a connection has stalled for this long, all that it holds is slow memory, as defined by the
+/// [memory service](crate::node::services::memory).
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 
 /// A connection's state with regard to memory.
 pub struct MemoryUse {
     pub(super) account: Account,
     pub read_ahead: ReadAhead,
-    /// The account is in use, or a request is paused. While this is `false` and memory is
+    /// The account is in use, or a request waits for memory. While this is `false` and memory is
     /// plentiful, a connection that holds little skips all accounting.
     pub uses_budget: bool,
-    /// Values that unanswered writes derive from stored ones, and no later reply was charged for.
+    /// The number of values that unanswered writes derive from stored values, and that no later
+    /// reply has been charged for. See [`Connection::estimate`].
     pub derived_values: usize,
-    /// The estimate for each of those.
+    /// The estimated size of each derived value.
     pub value_bytes: usize,
     /// The reservation covers the rest of a large request or transaction, and lasts until its end.
     /// Other reservations last for one turn, or one page of changes.
@@ -81,7 +83,7 @@ pub struct MemoryUse {
     pub received_bytes: usize,
     /// When the connection was first seen waiting for its client, since it last made progress.
     stalled_since: Option<Instant>,
-    /// The client has made no progress for [`PAUSE_MIN`].
+    /// The connection has stalled for [`PAUSE_MIN`]. This is unrelated to `paused`.
     has_client_paused: bool,
     /// The socket has been full, and the output has not been empty since.
     is_client_behind: bool,
@@ -104,7 +106,7 @@ impl MemoryUse {
             write_buffer_bytes: 0,
             tls_buffer_bytes: 0,
             refuse_at: None,
-            // The rest is a margin, in which the refusal is noticed and sent.
+            // The last fifth of the deadline is a margin, in which the refusal is noticed and sent.
             wait_max: Duration::from_millis(limits.request_deadline_ms) / 5 * 4,
             transferred_bytes: 0,
             received_bytes: 0,
@@ -168,8 +170,9 @@ impl Connection {
         &mut self.memory.account
     }
 
-    /// Whether the client must read before more of its requests are executed, because the others
-    /// hold much too. It then does not queue for memory, so no client is evicted for its sake.
+    /// Whether the client must read before more of its requests are executed, because its socket is
+    /// full and the other connections hold much memory too. The connection then does not queue for
+    /// memory, so no client is evicted for its sake.
     fn must_read_first(&self) -> bool {
         let (budget, unsent_bytes) = (self.replies.budget(), self.unsent_bytes());
         let has_memory = || {
@@ -211,8 +214,8 @@ impl Connection {
         self.memory.derived_values =
             earlier.saturating_sub(cost.values_returned) + cost.values_derived;
         let kept_bytes = kept_alive.saturating_mul(self.memory.value_bytes);
-        // With the limits themselves, a few ordinary requests would reserve the whole budget. What
-        // a reply takes beyond this is charged when it arrives.
+        // The estimate is capped, because with worst-case sizes a few ordinary requests would
+        // reserve the whole budget. What a reply takes beyond the cap is charged when it arrives.
         cost.memory_bytes.saturating_add(kept_bytes).min(USUAL_REQUEST_BYTES_MAX)
     }
 
@@ -231,7 +234,7 @@ impl Connection {
             self.memory.refuse_at = None;
             return next;
         }
-        // Large requests take turns, and each turn is long.
+        // A large request may wait longer, because large requests take turns and each turn is long.
         let extension_ms = deadline_extension_ms(self.memory.account.wanted_bytes()) / 2;
         let wait_max = self.memory.wait_max + Duration::from_millis(extension_ms);
         self.memory.refuse_at.get_or_insert(now + wait_max);
@@ -360,8 +363,9 @@ impl Connection {
         bytes <= SLACK_BYTES && self.may_grow(bytes) || self.fits(bytes) || self.reserve(bytes)
     }
 
-    /// Parsing is what frees the input that was read ahead. If it had to wait for memory,
-    /// connections that have used up the budget in that way would wait for each other.
+    /// Whether the connection may grow by `bytes` without a reservation, because it has read ahead
+    /// much more than that. Only parsing frees that input. If parsing had to wait for memory,
+    /// connections that have used up the budget by reading ahead would wait for each other.
     fn is_covered_by_read_ahead(&self, bytes: usize) -> bool {
         let reply_bytes = self.replies.held_bytes() + self.replies.shared_bytes();
         reply_bytes <= READ_AHEAD_REPLY_BYTES_MAX
@@ -414,7 +418,8 @@ impl Connection {
         self.held_bytes().max(self.memory.account.reserved_bytes()) + self.replies.shared_bytes()
     }
 
-    /// The part of that memory which only waits for the client, and may be borrowed.
+    /// The part of [`total_bytes`](Self::total_bytes) that only waits for the client, and may be
+    /// borrowed.
     fn slow_bytes(&self) -> usize {
         let (budget, output) = (self.replies.budget(), &self.replies.output);
         if self.memory.has_client_paused && budget.lends_freely() {
@@ -481,8 +486,9 @@ impl Connection {
             !account.is_unused() || *is_finishing || paused.is_some() || refuse_at.is_some();
     }
 
-    /// See [`Account::grant`]. A holder that waits gives up the overdraft, or it could never be
-    /// granted its own reservation.
+    /// Whether the work that needed the overdraft is over (see [`Account::grant`]). A holder that
+    /// waits in the middle of a transaction gives up the overdraft, or it could never be granted
+    /// its own reservation.
     fn has_repaid_overdraft(&self) -> bool {
         let continues_transaction =
             self.session.has_large_transaction(SLACK_BYTES) && !self.memory.is_waiting();

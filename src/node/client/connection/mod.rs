@@ -323,7 +323,8 @@ impl Connection {
         output
     }
 
-    /// Whether no output may be sent now. No request can follow a FEED.
+    /// Whether no output may be sent now. A connection with a feed does not wait for the end of a
+    /// refused pipeline, because no request can follow a FEED.
     fn is_withholding(&self) -> bool {
         self.pipeline.is_withholding && self.phase == Phase::Open && self.ext.feed.is_none()
             || self.access.is_suspended && !self.is_closed()

@@ -149,7 +149,8 @@ impl Connection {
                     deadline: Some(deadline.map_or(pause_end, |it| it.min(pause_end))),
                 }
             }
-            // Only sending makes it possible to read on. The pipeline continues.
+            // The connection cannot parse more until it has sent its replies, so they are released.
+            // The rest of the pipeline is still refused.
             DriverAction::Wait if !self.replies.awaits_answer() => {
                 pipeline.is_withholding = false;
                 action
@@ -182,7 +183,8 @@ pub(super) fn invites_retry(answer: &Answer) -> bool {
     }
 }
 
-/// An operator must be able to log in and look at such a server.
+/// The requests that a server answers although it is not part of the cluster. An operator must be
+/// able to log in and inspect such a server.
 fn is_served_while_excluded(request: &ClientRequest) -> bool {
     use ClientRequest::{Authenticate, Select, Server};
     use ServerCommand::{Acl, Admin};

@@ -23,7 +23,8 @@ const CHUNK_OVERHEAD_BYTES: usize = 64;
 /// A socket must be full for this long, so that a client which reads as it sends costs no memory.
 const FULL_SOCKET_DELAY: Duration = Duration::from_millis(100);
 
-/// At the limit, a client has this long to read a reply or be unblocked.
+/// Once a connection has read ahead as much as it may, its client has this long to read a reply or
+/// be unblocked.
 const LIMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often a blocked client looks for free memory. It takes no turn among the connections that
@@ -40,7 +41,8 @@ pub struct ReadAhead {
     pub bytes: usize,
     /// The input ends after `chunks`. The driver reads that end again when its turn has come.
     pub has_ended: bool,
-    /// The socket has input, and it is the server that has no memory for it.
+    /// The socket has input, but the server has no memory for it. The delay is then not the fault
+    /// of the client.
     pub(super) needs_memory: bool,
     last_read_at: Option<Instant>,
     discarded_bytes: usize,
@@ -135,8 +137,9 @@ impl Connection {
         if self.is_blocked_on_keys() { Intake::Abort } else { Intake::Read }
     }
 
-    /// What the connection holds, if the server has no memory for the rest of its pipeline, and its
-    /// client has read nothing for longer than a client may pause. Otherwise 0.
+    /// What the connection holds if its pipeline is stuck, and otherwise 0. It is stuck if the
+    /// server has no memory for the rest of the pipeline, and the client has read nothing for
+    /// `limits.request_arrival_ms`.
     pub fn stuck_pipeline_bytes(&self, full_since: Option<Instant>, now: Instant) -> usize {
         let has_stalled = full_since.is_some_and(|since| since + self.request_timeout <= now);
         if has_stalled && self.memory.read_ahead.needs_memory { self.total_bytes() } else { 0 }

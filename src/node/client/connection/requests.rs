@@ -85,7 +85,7 @@ impl Connection {
 
     /// Handles one request. If there is none, returns what the driver must do.
     fn take_request(&mut self, now: Instant, turn: &mut Turn<'_>) -> Option<DriverAction> {
-        // A deadline holds only while the delay is the client's.
+        // The deadline applies only while the server waits for the client to send.
         let deadline = self.request_deadline.take();
         if !self.is_ordinary()
             && let Some(action) = self.obstacle()

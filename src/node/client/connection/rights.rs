@@ -60,14 +60,14 @@ pub enum Proof {
     #[default]
     None,
     Password,
-    /// With this password, according to users that may have been out of date.
+    /// The password was checked against users that may have been out of date.
     Unconfirmed {
         password: Option<PasswordHash>,
     },
 }
 
 impl Proof {
-    /// With this password, if any, according to users that were up to date.
+    /// The proof of a login that was checked against users that were up to date.
     pub(super) fn confirmed(password: Option<PasswordHash>) -> Proof {
         password.map_or(Proof::None, |_| Proof::Password)
     }
@@ -103,7 +103,7 @@ impl Connection {
         }
     }
 
-    /// Like `follow_users`, after a change that is not one of the users.
+    /// Like `follow_users`, but checks the connection even if the users have not changed.
     pub fn recheck_user(&mut self, now: Instant) {
         self.meter().set_time(now);
         if !self.access.is_changing_users && !self.is_closed() && !self.adopt_users() {

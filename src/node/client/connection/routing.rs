@@ -123,7 +123,7 @@ impl Connection {
         }
     }
 
-    /// A linearizable read on which the connection has decided.
+    /// Submits a linearizable read that the connection itself has built.
     pub(super) fn submit_query(
         &mut self,
         database: Database,

@@ -74,7 +74,8 @@ impl Connection {
     /// Takes the answer that ends the wait.
     pub(super) fn complete_wait(&mut self, slot: Slot, answer: Answer) {
         match answer {
-            // These need no right, and no attempt has led to them.
+            // A timeout or an error with a code needs no check of rights, and does not come from an
+            // attempt of the command.
             Answer::Done(it) if it == Reply::NullList || it.as_coded_error().is_some() => {
                 self.end_wait_with(it);
             }
@@ -93,7 +94,8 @@ impl Connection {
         }
     }
 
-    /// The time that a client was blocked is not latency. That counts from `woken_at`, or from now.
+    /// Removes the blocking command. The time for which the client was blocked is not latency, so
+    /// the latency counts from `woken_at`, or else from now.
     pub(super) fn forget_wait(&mut self, woken_at: Option<Instant>) {
         if let Some(&Wait { slot, is_blocked, .. }) = self.wait() {
             if is_blocked {
