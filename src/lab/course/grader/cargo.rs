@@ -9,7 +9,8 @@ use std::process::{Command, Stdio};
 use super::{CourseError, Report, Submission, from_root};
 use crate::config::limits::GRADER_FAILURES_SHOWN_MAX;
 
-/// Never shared between copies: Cargo would take one copy's build for another's.
+/// The build directory inside each copy. Copies never share it, because Cargo would mistake the
+/// build of one copy for the build of another.
 pub(crate) const TARGET_DIRECTORY: &str = "target/grader";
 
 /// The environment variable for `source_hash`.

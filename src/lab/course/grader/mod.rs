@@ -236,7 +236,8 @@ impl<'a> Submission<'a> {
     }
 }
 
-/// The compiler names the core's files and tests by the way from `src/mini/`.
+/// Makes the paths in `text` start at the root of the copy. The compiler prints the paths of the
+/// core's files and tests as detours through `src/mini/`.
 fn from_root(text: &str) -> String {
     text.replace("src/mini/../../", "").replace("src/mini/../", "src/")
 }

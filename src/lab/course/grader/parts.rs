@@ -1,7 +1,8 @@
 //! A verdict for each part of an exercise that combines several.
 //!
-//! The parts call each other, so one mistake fails the tests of all. A part fails only if it has a
-//! likely cause, and passes only when the whole does. Otherwise its tests show how far it has got.
+//! The parts call each other, so one mistake fails the tests of all parts. A part therefore fails
+//! only if it contains a likely cause of a failure, and passes only when the whole exercise passes.
+//! Otherwise it is undecided, and the report says how many of its tests pass.
 
 use super::suite::Results;
 use super::{Function, Report, Submission};

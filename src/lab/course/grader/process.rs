@@ -25,9 +25,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How a program has ended.
 pub(super) enum Outcome {
     Passed,
-    /// With the end of its standard error.
+    /// The program has failed. The string is the end of its standard error.
     Failed(String),
-    /// It has exceeded a limit, as this sentence says. Also with the end of its standard error.
+    /// The program has exceeded a limit. The strings are a sentence that says which limit, and the
+    /// end of its standard error.
     Endless(&'static str, String),
 }
 
@@ -38,10 +39,12 @@ pub(super) enum Output<'a> {
     File(&'a File),
 }
 
-/// A program with a limit on its processor time, which a busy machine does not use up.
+/// A program with a limit on its processor time. Unlike elapsed time, processor time does not grow
+/// when the machine is busy.
 pub(super) struct Program<'a> {
     pub path: &'a Path,
-    /// A test of a cluster runs Cargo, which must find this copy, and its build up to date.
+    /// The student's copy. A test of a cluster runs Cargo itself, which must find this copy and
+    /// must consider its build up to date.
     pub submission: &'a Submission<'a>,
     pub seconds_max: u64,
     pub output: Output<'a>,

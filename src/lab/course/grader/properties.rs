@@ -1,4 +1,5 @@
-//! What the simulator's properties mean, or why they matter if the name already says what.
+//! Explains each of the simulator's properties: what it means, or why it matters if its name
+//! already gives the meaning.
 
 /// The simulator's name for a panic.
 pub(super) const ASSERTION: &str = "Server assertion";

@@ -1,7 +1,8 @@
 //! Simulated clusters of the student's core.
 //!
-//! `src/mini/sim/` is the other end. It names each seed on its standard error before it runs it.
-//! After a violation it shrinks the run, and ends its standard output with `key: value` lines.
+//! This file runs the simulator in `src/mini/sim/` and reads its output. The simulator prints each
+//! seed to its standard error before it runs that seed. After a violation it shrinks the run, and
+//! ends its standard output with `key: value` lines.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Seek};
@@ -15,7 +16,7 @@ use crate::config::limits::{GRADER_SEED_SECONDS_MAX, GRADER_SEEDS, GRADER_STEPS_
 const SIMULATOR: Target =
     Target { description: "the simulator", arguments: &["--example", "simulate"] };
 
-/// How the line of the replay page starts that holds its recording.
+/// The start of the line that holds the recording in the replay page.
 pub(crate) const RECORDING_ELEMENT: &str = r#"<script type="application/json" id="recording">"#;
 
 /// Which runs to simulate.

@@ -15,7 +15,7 @@ use crate::config::limits::{
 /// The message of `todo!()`.
 const UNWRITTEN: &str = "not yet implemented";
 
-/// A program of tests.
+/// A test program, and how to build it.
 pub(super) struct Suite {
     title: &'static str,
     /// The programs to build. The last has the tests.
@@ -284,7 +284,7 @@ fn replay_command(submission: &Submission, name: &str) -> String {
 /// The location and the message of the last panic in a program's standard error.
 fn panic_of(stderr: &str) -> (&str, &str) {
     let panic = stderr.rsplit_once(" panicked at ").and_then(|(_, rest)| rest.split_once(":\n"));
-    // Only a test with `#[should_panic]` fails without a word.
+    // Only a test with `#[should_panic]` fails without any output.
     let other =
         if stderr.trim().is_empty() { "no panic, but the test expects one" } else { stderr };
     let (location, rest) = panic.unwrap_or(("", other));
@@ -295,7 +295,8 @@ fn panic_of(stderr: &str) -> (&str, &str) {
 fn suspects<'a>(submission: &'a Submission, claim: &str, stderr: &str) -> Vec<&'a Function> {
     let (location, message) = panic_of(stderr);
     let mut functions = tagged_functions(submission, claim);
-    // An assertion that names a property was handed out, and detects an earlier mistake.
+    // An assertion that names a property is part of the given code. It detects a mistake that was
+    // made earlier, so its location says little about the cause.
     let is_given = properties::violated(properties::ASSERTION, message) != properties::ASSERTION;
     match submission.function_at(location) {
         Some(function) if !is_given || functions.is_empty() => {
