@@ -17,8 +17,8 @@
 //! - A connection's memory is *slow* if it only waits for the client. These are its unsent replies
 //!   once its socket is full, and all that it holds once it has stalled for 200 ms. (A *slow read*
 //!   is something else: a query that runs too long for the applier.)
-//! - A *recall* makes borrowers leave a given amount free. For the clients, it lasts until they are
-//!   back within their share.
+//! - A *recall* makes borrowers leave a given amount free. For the clients, it lasts at least until
+//!   they are back within their share.
 //! - The *overdraft* lets one holder at a time exceed a limit, so that holders who all wait for
 //!   more cannot deadlock. The connections have one overdraft, and the slow reads have another.
 //!
@@ -29,21 +29,24 @@
 //! 2. Requests in progress must fit in the clients' share. A request that does not fit waits for
 //!    its turn or for the overdraft, and is refused unexecuted if its deadline comes first. Only
 //!    slow memory is borrowed, and then does not count against that share. While other clients hold
-//!    much memory, a client with many unread replies must read before it is served further.
+//!    much memory, a client with many unread replies must read before it is served further. If
+//!    `limits.client_memory_bytes` is set, a connection may borrow only a few MiB, and only for
+//!    replies.
 //! 3. Slow memory, and the slow read that has the overdraft, may even take the memory that is kept
 //!    free for an entry, until an entry or a large request recalls it. A recalled read starts again
 //!    ([`slow_reads`]).
 //! 4. A client that has stalled for a second is evicted if its memory cannot be borrowed and others
 //!    need that memory. The largest go first ([`enforcer`]).
 //! 5. While memory is short, the applier waits for memory that is freed without its help: unread
-//!    replies, slow reads, a snapshot, or the garbage of the [`reclaimer`]. If nothing of that kind
-//!    holds the memory, it goes on. After waiting a second for unread replies, it evicts the
-//!    clients with the most, even if they are reading. Reads and short commands wait only if less
-//!    than the share of the process is free ([`pressure`]).
+//!    replies (usually only beyond twice the clients' share), slow reads, a snapshot, or the
+//!    garbage of the [`reclaimer`]. If nothing of that kind holds the memory, it goes on. After
+//!    waiting a second for unread replies, it evicts the clients with the most, even if they are
+//!    reading. Reads and short commands need less: for them, memory is short only if less than the
+//!    share of the process is free ([`pressure`]).
 //! 6. A *large request*, which exceeds a quarter of the clients' share, waits until three times its
 //!    size is free for its copies.
-//! 7. New connections beyond their pool's share are refused if memory is short and no work in
-//!    progress will free any, or if nothing at all is free.
+//! 7. New connections beyond their pool's share are refused if memory is short and the shortage
+//!    will not pass by itself, or if nothing at all is free.
 //! 8. Writes slow down if they use up memory faster than a snapshot progresses ([`pacing`]).
 //! 9. If much memory belongs to no pool, the [`defragmenter`] copies the store. If that does not
 //!    help and memory is nearly used up, writes that need memory are refused.

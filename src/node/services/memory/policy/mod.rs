@@ -170,9 +170,9 @@ impl Measured<'_> {
             || self.unused_bytes() > if is_passing { 0 } else { entry_bytes }
     }
 
-    /// Whether less than `wanted_bytes` is free because of slow clients. More than half of the
-    /// tolerated amount must be unread, because the memory of requests in progress is not freed
-    /// while the applier waits.
+    /// Whether less than `wanted_bytes` is free because of slow clients. The connections must hold
+    /// more than a tolerated amount. More than half of that amount must be unread, because the
+    /// memory of requests in progress is not freed while the applier waits.
     ///
     /// Replies are charged only when they exist, and the overdraft exceeds the share anyway. So the
     /// connections are usually tolerated up to twice their share. But a fragmented heap may not
