@@ -231,11 +231,10 @@ impl Raft {
     /// the match. One at or above `next_index` predates the last back-up, and its hint could move
     /// `next_index` forward, past entries that the follower does not have.
     ///
-    /// For example, the terms of the leader's entries are 1 1 3 3 3, and the follower's are 1 1 2
-    /// 2. With `next_index` at 6, the follower rejects `prev` 5@T3, and its hint is 4@T2. The
-    /// leader's entries 3 and 4 have a later term than the hint, so they cannot match, and
-    /// `next_index` becomes 3. A duplicate of the rejection is then stale, because 5 is above
-    /// `next_index`.
+    /// Suppose the leader's entries have the terms 1 1 3 3 3, and the follower's have 1 1 2 2. With
+    /// `next_index` at 6, the follower rejects `prev` 5@T3, and its hint is 4@T2. The leader's
+    /// entries 3 and 4 have a later term than the hint, so they cannot match, and `next_index`
+    /// becomes 3. A duplicate of the rejection is then stale, because 5 is above `next_index`.
     fn back_up(&mut self, follower: ServerId, mismatch: Mismatch) {
         let Mismatch { prev_index: prev, hint } = mismatch;
         self.detect_lost_entries(follower, prev); // ext::lost_log

@@ -14,7 +14,7 @@
 //! - What a pool holds beyond its share is *borrowed*.
 //! - A connection is *stalled* while it waits for its client to read or to send, and the client
 //!   makes next to no progress.
-//! - A connection's memory is *slow* if it only waits for the client. These are its unsent replies
+//! - A connection's memory is *slow* if it only waits for the client. That is its unsent replies
 //!   once its socket is full, and all that it holds once it has stalled for 200 ms. (A *slow read*
 //!   is something else: a query that runs too long for the applier.)
 //! - A *recall* makes borrowers leave a given amount free. For the clients, it lasts at least until
@@ -55,8 +55,8 @@
 //!
 //! On a server with 256 MiB, the shares are 64 MiB for an entry, 32 MiB for the clients and 16 MiB
 //! for the process. Suppose 186 MiB are in use, of which 90 MiB are replies to stalled clients.
-//! Then 256 - 186 - 16 = 54 MiB are free, so memory is short. The clients have borrowed 90 - 32 =
-//! 58 MiB. Rule 3 allows that, so nobody is evicted, and a GET is answered at once.
+//! Then 256 - 186 - 16 = 54 MiB are free, so memory is short. The clients have borrowed 58 MiB.
+//! Rule 3 allows that, so nobody is evicted, and a GET is answered at once.
 //!
 //! Now a script commits. It may need 64 MiB, so the applier recalls that amount and waits. If the
 //! clients read their replies, the script runs and nothing is lost. If they stay stalled, they are

@@ -6,10 +6,14 @@
 //! gone.
 //!
 //! In the [example of the memory service](super::super), 54 MiB are free and the connections hold
-//! 90 MiB. Suppose the kernel holds another 10 MiB for their sockets. They must leave free the 16
-//! MiB of the process's share, and a margin of 4 MiB. So they may grow by 54 - 10 - 16 - 4 = 24
-//! MiB, to 114 MiB. A recall of 64 MiB takes the place of the 16. The result is then 54 - 10 - 64 -
-//! 4 = -24 MiB, so they must shrink to 66 MiB.
+//! 90 MiB. Suppose the kernel holds another 10 MiB for their sockets. They must leave free the
+//! share of the process, or what is recalled if that is more, and a margin. In MiB:
+//!
+//! ```text
+//!                  free   sockets   left free   margin   spare   allowed
+//! no recall         54  -   10    -    16     -   4    =   24    90 + 24 = 114
+//! 64 are recalled   54  -   10    -    64     -   4    =  -24    90 - 24 =  66
+//! ```
 
 use super::Measured;
 use crate::config::memory::Pool;
