@@ -2,7 +2,7 @@
 
 use super::parse::ParseError;
 use crate::kv::access::AclCategory;
-use crate::kv::bytes::parse_integer;
+use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::commands::is;
 use crate::kv::reply::Reply;
@@ -21,7 +21,7 @@ pub(super) enum Local {
 }
 
 impl Local {
-    pub(super) fn named(words: &[&[u8]], version: ClusterVersion) -> Option<Local> {
+    pub(super) fn named(words: &[Bytes], version: ClusterVersion) -> Option<Local> {
         let word = words.first()?;
         let all = [Local::Ping, Local::Echo, Local::Select, Local::Info, Local::Wait];
         all.into_iter().find(|it| is(word, it.name()) && it.since() <= version)

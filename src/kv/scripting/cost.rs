@@ -8,6 +8,7 @@ use super::footprint::Write;
 use super::lua::STEPS_PER_MS;
 use super::parse::ScriptCommand;
 use crate::kv::access::AclCategory;
+use crate::kv::bytes::Bytes;
 use crate::kv::collections::Form;
 use crate::kv::commands::{BLOCK_BYTES, Budget, Flag, Step, VISITS_PER_MS, is as is_word};
 use crate::kv::execution::{Exceeded, Execution};
@@ -102,7 +103,7 @@ pub(super) fn charge(
 pub(super) fn charge_write(
     budget: &Budget,
     parsed: &ScriptCommand,
-    words: &[&[u8]],
+    words: &[Bytes],
     bytes: usize,
 ) -> Result<Write, Exceeded> {
     let is = |category| parsed.spec.is_in(category);
@@ -114,7 +115,7 @@ pub(super) fn charge_write(
     } else if is(AclCategory::Hash) || is(AclCategory::Set) {
         elements * budget.visits_of(Step::AddToSet)
     } else if is(AclCategory::Stream) {
-        let trims = |word: &&[u8]| ["MAXLEN", "MINID"].iter().any(|it| is_word(word, it));
+        let trims = |word: &Bytes| ["MAXLEN", "MINID"].iter().any(|it| is_word(word, it));
         let trim_work = if words.iter().take(4).any(trims) { TRIM_WORK } else { 0 };
         STREAM_WORK + trim_work + elements * budget.visits_of(Step::PushToList)
     } else {

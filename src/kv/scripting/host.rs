@@ -174,7 +174,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         self.databases.stores_mut().for_each(|store| store.garbage().free_up_to(bytes_max));
     }
 
-    fn execute(&mut self, words: &[&[u8]]) -> Result<Reply, Stop> {
+    fn execute(&mut self, words: &[Bytes]) -> Result<Reply, Stop> {
         let bytes = words.iter().map(|word| word.len()).sum();
         self.execution.charge_work(COMMAND_WORK + words.len(), bytes)?;
         self.budget().hold(Budget::size_of_elements(words.len(), bytes))?;
@@ -241,7 +241,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         &mut self,
         database: Database,
         parsed: &ScriptCommand,
-        words: &[&[u8]],
+        words: &[Bytes],
         bytes: usize,
     ) -> Result<(Write, Vec<Bytes>), Exceeded> {
         let (budget, store) = (self.execution.budget(), self.databases.get(database));
@@ -295,12 +295,11 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             .hold(self.progress.lua_bytes + items * ITEM_BYTES + bytes + copied_bytes)?)
     }
 
-    fn parse(&self, words: &[&[u8]]) -> Result<ScriptCommand, ParseError> {
+    fn parse(&self, words: &[Bytes]) -> Result<ScriptCommand, ParseError> {
         let ScriptLimits { key_bytes_max, value_bytes_max, .. } = self.caller.limits;
         let [key_bytes, value_bytes] =
             [key_bytes_max, value_bytes_max].map(|it| it.min(u32::MAX.into()) as usize);
-        let words: Vec<_> = words.iter().map(|word| Bytes::from(*word)).collect();
-        parse(&words, ParseLimits { key_bytes, value_bytes, cluster_version: self.entry.version })
+        parse(words, ParseLimits { key_bytes, value_bytes, cluster_version: self.entry.version })
     }
 
     fn check_rights(&self, parsed: &ScriptCommand) -> Result<(), Stop> {
@@ -371,7 +370,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         Ok(())
     }
 
-    fn execute_local(&mut self, local: Local, arguments: &[&[u8]]) -> Result<Reply, Stop> {
+    fn execute_local(&mut self, local: Local, arguments: &[Bytes]) -> Result<Reply, Stop> {
         if !local.allows(arguments.len()) {
             return Err(Stop::Error(WRONG_ARITY.into()));
         }
@@ -390,7 +389,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
                 Ok(info::reply(self.databases, self.entry.version, sections))
             }
             (Local::Wait, [replicas, timeout_ms]) => Ok(commands::wait(replicas, timeout_ms)),
-            (_, [message]) => Ok(Reply::Value(Bytes::from(*message))),
+            (_, [message]) => Ok(Reply::Value(message.clone())),
             _ => Ok(Reply::Text("PONG")),
         }
     }
@@ -401,7 +400,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 }
 
 impl Host for ScriptHost<'_, '_> {
-    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<RespValue, Limit> {
+    fn call(&mut self, words: &[Bytes], resp: Resp) -> Result<RespValue, Limit> {
         let outcome = self.execute(words);
         match outcome.and_then(|it| Ok(self.hold_reply(&it).map(|()| it)?)) {
             Ok(outcome) => Ok(convert::for_script(&outcome, resp)),
@@ -413,7 +412,7 @@ impl Host for ScriptHost<'_, '_> {
         }
     }
 
-    fn is_permitted(&self, words: &[&[u8]]) -> Result<bool, Vec<u8>> {
+    fn is_permitted(&self, words: &[Bytes]) -> Result<bool, Vec<u8>> {
         let parsed = match Local::named(words, self.entry.version) {
             Some(local) if local.allows(words.len() - 1) => return Ok(self.may_run(local)),
             Some(_) => Err(ParseError::Arity),

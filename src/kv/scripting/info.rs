@@ -4,13 +4,14 @@
 //! equal on every server. Anything about one process or its settings is left out.
 
 use super::lua::REDIS_VERSION;
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::is;
 use crate::kv::reply::{Reply, Verbatim};
 use crate::kv::store::Databases;
 
 /// The `requested` sections, or all if there are none.
-pub(super) fn reply(databases: &Databases, version: ClusterVersion, requested: &[&[u8]]) -> Reply {
+pub(super) fn reply(databases: &Databases, version: ClusterVersion, requested: &[Bytes]) -> Reply {
     let time_us = databases.first().clock().unix_ms().saturating_mul(1000);
     let bytes = databases.nominal_bytes(version);
     let sections = [

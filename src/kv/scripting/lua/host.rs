@@ -1,5 +1,7 @@
 //! What a script exchanges with the server.
 
+use crate::kv::bytes::Bytes;
+
 /// The reply to a command, or the result of a script: a value of RESP3.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum RespValue {
@@ -69,10 +71,10 @@ pub(crate) struct Remainder {
 pub(crate) trait Host {
     /// Executes a command, given with its name. With [`Resp::Two`], the reply has only the types
     /// of RESP2.
-    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<RespValue, Limit>;
+    fn call(&mut self, words: &[Bytes], resp: Resp) -> Result<RespValue, Limit>;
 
     /// `redis.acl_check_cmd`. The error is for an unknown command or a wrong number of arguments.
-    fn is_permitted(&self, words: &[&[u8]]) -> Result<bool, Vec<u8>>;
+    fn is_permitted(&self, words: &[Bytes]) -> Result<bool, Vec<u8>>;
 
     /// `redis.log`, with a level from 0 for debug to 3 for warning.
     fn log(&mut self, level: u8, message: &[u8]);

@@ -11,6 +11,7 @@ pub(crate) mod random;
 
 use super::{Conversions, Host, INTERPRETER, Invocation, Limit, Resp, RespValue};
 use crate::config::limits::SCRIPT_STEPS_MAX;
+use crate::kv::bytes::Bytes;
 
 /// The memory of an entry, unless a test sets another.
 pub(super) const ENTRY_BYTES: usize = 384 << 20;
@@ -28,16 +29,16 @@ struct Counter {
 }
 
 impl Host for Counter {
-    fn call(&mut self, words: &[&[u8]], _: Resp) -> Result<RespValue, Limit> {
+    fn call(&mut self, words: &[Bytes], _: Resp) -> Result<RespValue, Limit> {
         self.calls += 1;
-        Ok(if words[0] == b"FAIL" {
+        Ok(if *words[0] == *b"FAIL" {
             RespValue::Error("NO luck".into())
         } else {
             RespValue::Integer(self.calls)
         })
     }
 
-    fn is_permitted(&self, _: &[&[u8]]) -> Result<bool, Vec<u8>> {
+    fn is_permitted(&self, _: &[Bytes]) -> Result<bool, Vec<u8>> {
         Ok(true)
     }
 

@@ -4,7 +4,6 @@ mod from_reply;
 mod to_reply;
 
 use std::cell::Cell;
-use std::ops::Range;
 use std::rc::Rc;
 
 use mlua::{Lua, MultiValue, Result, Table, Value};
@@ -12,6 +11,7 @@ use mlua::{Lua, MultiValue, Result, Table, Value};
 use super::arguments::{self, Arguments, as_number, until_zero};
 use super::cost::{self, Buffer};
 use super::{errors, numbers};
+use crate::kv::bytes::Bytes;
 use crate::kv::scripting::lua::{Host, Resp, RespValue, meter};
 
 const CONSTANTS: [(&str, i64); 10] = [
@@ -121,13 +121,12 @@ impl Link<'_> {
         let reply = match refusal {
             Some(text) => RespValue::Error(text.into()),
             None if function.abs() == ACL_CHECK_CMD => {
-                let words = self.words.slices();
-                let verdict = meter::lend(lua, self.host, |host| Ok(host.is_permitted(&words)))?;
+                let words = &self.words.all;
+                let verdict = meter::lend(lua, self.host, |host| Ok(host.is_permitted(words)))?;
                 verdict.map_or_else(RespValue::Error, RespValue::Boolean)
             }
             None => {
-                let (words, resp) = (self.words.slices(), self.resp.get());
-                meter::lend(lua, self.host, |host| host.call(&words, resp))?
+                meter::lend(lua, self.host, |host| host.call(&self.words.all, self.resp.get()))?
             }
         };
         match reply {
@@ -160,16 +159,17 @@ impl Link<'_> {
     }
 }
 
-/// The words of a command. The buffers serve all commands of a script.
+/// The words of a command. The list serves all commands of a script.
 struct Words {
-    bytes: Vec<u8>,
-    ranges: Vec<Range<usize>>,
+    all: Vec<Bytes>,
+    /// The sum of their lengths.
+    bytes: usize,
 }
 
 impl Words {
     /// Starts with enough capacity for an ordinary command.
     fn new() -> Words {
-        Words { bytes: Vec::with_capacity(512), ranges: Vec::with_capacity(16) }
+        Words { all: Vec::with_capacity(16), bytes: 0 }
     }
 
     /// Returns the text of an error if the arguments do not form a command.
@@ -178,8 +178,8 @@ impl Words {
         lua: &Lua,
         values: &mut dyn Iterator<Item = Result<Value>>,
     ) -> Result<Option<&'static str>> {
-        self.bytes.clear();
-        self.ranges.clear();
+        self.all.clear();
+        self.bytes = 0;
         let mut refusal = None;
         let mut steps = 0;
         for value in values {
@@ -196,23 +196,18 @@ impl Words {
         }
         meter::charge(lua, steps)?;
         let no_command = "ERR Please specify at least one argument for this redis lib call";
-        Ok(refusal.or(self.ranges.is_empty().then_some(no_command)))
+        Ok(refusal.or(self.all.is_empty().then_some(no_command)))
     }
 
     fn push(&mut self, lua: &Lua, word: &[u8]) -> Result<()> {
-        let range = self.bytes.len()..self.bytes.len() + word.len();
+        self.bytes += word.len();
         // A short word is paid for as an argument, and their number is bounded.
         if word.len() > 64 {
-            meter::check_buffer(lua, range.end)?;
+            meter::check_buffer(lua, self.bytes)?;
             meter::charge_light(lua, cost::copy(word.len()))?;
         }
-        self.bytes.extend_from_slice(word);
-        self.ranges.push(range);
+        self.all.push(word.into());
         Ok(())
-    }
-
-    fn slices(&self) -> Vec<&[u8]> {
-        self.ranges.iter().map(|range| &self.bytes[range.clone()]).collect()
     }
 }
 

@@ -4,6 +4,7 @@ mod commands;
 mod compatibility;
 mod limits;
 
+use crate::kv::bytes::Bytes;
 use crate::kv::scripting::lua::tests::ENTRY_BYTES;
 use crate::kv::scripting::lua::{self, Conversions, Host, Invocation, Limit, Resp, RespValue};
 
@@ -41,13 +42,13 @@ impl Recorder {
 }
 
 impl Host for Recorder {
-    fn call(&mut self, words: &[&[u8]], resp: Resp) -> Result<RespValue, Limit> {
+    fn call(&mut self, words: &[Bytes], resp: Resp) -> Result<RespValue, Limit> {
         self.commands.push((words.iter().map(|word| escaped(word)).collect(), resp));
         self.reply.clone()
     }
 
-    fn is_permitted(&self, words: &[&[u8]]) -> Result<bool, Vec<u8>> {
-        match words[0] {
+    fn is_permitted(&self, words: &[Bytes]) -> Result<bool, Vec<u8>> {
+        match &*words[0] {
             b"unknown" => Err(b"ERR no such command".to_vec()),
             name => Ok(name == b"get"),
         }
