@@ -121,6 +121,18 @@ def measure_etcd(kind: str, clients: int, count: int) -> tuple[float, float]:
     return find_number(r"([\d.]+) req/s", output), latencies_us[count * 99 // 100] / 1000
 
 
+def sync_ms() -> float:
+    """The median time that the disk takes to sync one appended value."""
+    times = []
+    with open("syncs", "wb", buffering=0) as file:
+        for _ in range(200):
+            file.write(VALUE.encode())
+            start = time.perf_counter()
+            os.fdatasync(file.fileno())
+            times.append(time.perf_counter() - start)
+    return 1000 * median(times)
+
+
 def compare(kind: str, clients: int, count: int, rounds: int) -> None:
     """The first round is a warm-up. The order alternates, so that drift favors neither store."""
     rows, order = [], [measure_ours, measure_etcd]
@@ -148,6 +160,7 @@ def main(stack: ExitStack) -> None:
         raise OSError(f"{options.directory} is in memory; give a --directory on a disk")
     print(*(run(it, "--version").splitlines()[0] for it in (options.binary, "etcd")), sep="\n")
     os.chdir(stack.enter_context(tempfile.TemporaryDirectory(dir=options.directory)))
+    print(f"A sync of the disk takes {sync_ms():.2f} ms")
     servers = start_servers(stack, options.binary)
     print(f"A single key, {len(VALUE)}-byte values, medians of {options.rounds} rounds")
     print("load    clients   ours/s   p99 ms   etcd/s   p99 ms    ratio")
