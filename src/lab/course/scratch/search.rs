@@ -67,6 +67,14 @@ fn simulate(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
         });
         return Outcome { origin: vec![("scenario", description.into())], ..outcome };
     }
+    if let Some(script) = scenarios::choose_fitted(stage, seed)
+        && let Some(batch) = measure_batch(pool, stage, seed)
+    {
+        return run(Cluster::new(pool, Mode::Quiet, stage, seed, 5), |cluster| {
+            script(cluster, batch)?;
+            cluster.recover(true)
+        });
+    }
     let (mut scheduler, scenario) = (stage.scheduler(seed), scenarios::choose(stage, seed));
     scheduler.size = scenario.map_or(scheduler.size, |(size, _)| size);
     let steps = stage.faulty_steps(seed, scheduler.size);
@@ -86,6 +94,12 @@ fn simulate(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
         scheduler.run_with_faults(cluster, steps / 2)?;
         cluster.recover(true)
     })
+}
+
+/// A failure here is no verdict, because the many requests may exceed a limit on the answers.
+fn measure_batch(pool: &mut Pool, stage: Stage, seed: u64) -> Option<usize> {
+    let mut cluster = Cluster::new(pool, Mode::Quiet, stage, seed, 3);
+    cluster.start().and_then(|()| scenarios::measure_batch(&mut cluster)).ok()?
 }
 
 fn run(mut cluster: Cluster, schedule: impl FnOnce(&mut Cluster) -> Check) -> Outcome {

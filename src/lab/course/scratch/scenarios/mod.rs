@@ -5,11 +5,14 @@
 //!
 //! In each group of servers, the first is the candidate or the leader.
 
+mod batches;
 mod deviations;
 mod snapshots;
 mod steps;
 mod varied;
 
+pub use self::batches::measure_batch;
+use self::batches::{SHORT_TERMS, conflict_behind_a_batch};
 pub use self::deviations::Deviation;
 use super::cluster::Cluster;
 use super::properties::Check;
@@ -30,6 +33,16 @@ pub fn choose_varied(stage: Stage, seed: u64) -> Option<(&'static str, Script)> 
     let position = usize::try_from(seed.checked_sub(FIRST_VARIED_SEED)?).ok()?;
     let &(first_stage, description, script) = varied::VARIED.get(position)?;
     (stage >= first_stage).then_some((description, script))
+}
+
+/// The scenario of this seed, if it is one that takes the size of the program's batch. It has five
+/// servers. The other seeds of Figure 8 have short terms.
+pub fn choose_fitted(stage: Stage, seed: u64) -> Option<fn(&mut Cluster, usize) -> Check> {
+    match (stage, seed % 48) {
+        (Stage::Replication, 22) => Some(|it, batch| batches::figure_8(it, batch + 1)),
+        (Stage::Replication, 34) => Some(|it, batch| conflict_behind_a_batch(it, batch + 1)),
+        _ => None,
+    }
 }
 
 /// The size of the cluster, and its scenario.
@@ -101,18 +114,8 @@ fn reelection(cluster: &mut Cluster) -> Check {
     cluster.replicate(&[d, b, e], 1)
 }
 
-/// `a` spreads its entries of an old term, and fails at its first commit. `e` may overwrite them.
 fn figure_8(cluster: &mut Cluster) -> Check {
-    let [a, b, c, d, e] = ALL;
-    cluster.elect(&ALL)?;
-    cluster.replicate(&[a, b], cluster.rng(a).pick(&[1, 4, 12]))?;
-    let applied = cluster.history.applied.len();
-    cluster.elect(&[e, c, d])?;
-    cluster.replicate(&[e], 1)?;
-    cluster.elect(&[a, c, b])?;
-    cluster.time_out_until(&[a, b, c], |it| it.applied > applied)?;
-    cluster.elect(&[e, c, d])?;
-    cluster.replicate(&[e, c, d], 1)
+    batches::figure_8(cluster, cluster.rng(ALL[0]).pick(&SHORT_TERMS))
 }
 
 /// `c` misses an election, helps to commit, and crashes. Only `c` can then stop the old leader `a`.

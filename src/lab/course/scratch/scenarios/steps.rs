@@ -69,12 +69,21 @@ impl Cluster<'_, '_> {
         self.deliver(group, |_| false)
     }
 
-    /// Messages go before writes, so that a crash afterwards loses as much as possible.
+    /// Ends when the first server reaches the goal.
     pub(super) fn deliver(&mut self, group: &[ServerId], goal: impl Fn(&Server) -> bool) -> Check {
+        self.deliver_until(group, |it| goal(&it.servers[&group[0]]))
+    }
+
+    /// Messages go before writes, so that a crash afterwards loses as much as possible.
+    pub(super) fn deliver_until(
+        &mut self,
+        group: &[ServerId],
+        goal: impl Fn(&Self) -> bool,
+    ) -> Check {
         // Some designs collect their writes or messages until the next tick.
         let mut ticks = group.iter().map(|&id| (id, Action::Tick));
         for _ in 0..DELIVERIES_MAX {
-            if !goal(&self.servers[&group[0]])
+            if !goal(self)
                 && let Some(step) =
                     self.next_packet(group).or(self.next_sync(group)).or_else(|| ticks.next())
             {
