@@ -52,7 +52,9 @@ pub struct ClusterArguments {
 pub fn exercise(language: Option<Language>, directory: Option<&Path>) -> Result<i32, Failure> {
     let directory = directory
         .ok_or_else(|| Failure::usage("a directory is needed: lab exercise scratch DIR"))?;
-    scratch::write(language.unwrap_or(Language::Python), directory)?;
+    if let Some(warning) = scratch::write(language.unwrap_or(Language::Python), directory)? {
+        output::warn(warning);
+    }
     let directory = shell_word(directory);
     output::confirm(&format!("Wrote the exercise scratch. Read EXERCISE.md in {directory}"));
     output::confirm(&format!("To grade it: raft-server lab grade {directory}"));

@@ -1,6 +1,7 @@
 //! What a student is given. It is compiled in, so writing it needs no checkout.
 
 use std::path::Path;
+use std::process::Command;
 
 use crate::lab::course::CourseError;
 use crate::lab::course::checkout::{self, File};
@@ -15,8 +16,25 @@ pub enum Language {
     Go,
 }
 
-/// Writes the exercise to the new or empty `directory`.
-pub fn write(language: Language, directory: &Path) -> Result<(), CourseError> {
+/// From Go 1.22 on, each turn of a loop has its own variable. `go.mod` selects that rule.
+const GO_MINOR_WITH_OWN_LOOP_VARIABLES: u32 = 22;
+
+const SHARED_LOOP_VARIABLE_WARNING: &str = "your Go is older than 1.22, so all closures in a loop \
+    share its loop variable. Begin such a loop with `peer := peer`, or install a newer Go and \
+    raise the version in go.mod";
+
+/// The minor version of the installed Go, such as 24 for `go1.24.4`.
+fn installed_go_minor() -> Option<u32> {
+    let output = Command::new("go").args(["env", "GOVERSION"]).output().ok()?;
+    let version = String::from_utf8(output.stdout).ok()?;
+    version.split_once("go1.")?.1.split(|it: char| !it.is_ascii_digit()).next()?.parse().ok()
+}
+
+/// Writes the exercise to the new or empty `directory`. Returns a warning for the student, if any.
+pub fn write(language: Language, directory: &Path) -> Result<Option<&'static str>, CourseError> {
+    let go_minor = matches!(language, Language::Go).then(installed_go_minor).flatten();
+    let go_minor = go_minor.unwrap_or(GO_MINOR_WITH_OWN_LOOP_VARIABLES);
+    let go_module = format!("module server\n\ngo 1.{go_minor}\n");
     let mut texts =
         vec![("EXERCISE.md", include_str!("EXERCISE.md")), (".gitignore", "/data\n/target\n")];
     match language {
@@ -32,7 +50,7 @@ pub fn write(language: Language, directory: &Path) -> Result<(), CourseError> {
         ]),
         Language::Go => texts.extend([
             ("server.go", include_str!("server.go")),
-            ("go.mod", "module server\n\ngo 1.18\n"),
+            ("go.mod", go_module.as_str()),
             ("build", "#!/bin/sh\nexec go build -buildvcs=false -o target/server\n"),
             ("run", "#!/bin/sh\nexec target/server\n"),
         ]),
@@ -41,5 +59,6 @@ pub fn write(language: Language, directory: &Path) -> Result<(), CourseError> {
     let files = texts.into_iter().map(|(name, text)| (name.into(), file(text))).collect();
     let directory = crate::config::real_path(directory);
     let root = checkout::find(&directory).unwrap_or_else(|_| directory.clone());
-    checkout::write(&files, &checkout::check_destination(&root, &directory)?)
+    checkout::write(&files, &checkout::check_destination(&root, &directory)?)?;
+    Ok((go_minor < GO_MINOR_WITH_OWN_LOOP_VARIABLES).then_some(SHARED_LOOP_VARIABLE_WARNING))
 }
