@@ -388,6 +388,7 @@ CAUSES = {
     "no-consistency-check": ("appends entr", "does not match"),
     "commit-beyond-match": ("commits entr", "no leader has committed"),
     "count-old-acks": ("commits entr", "durable on 2 of 5"),
+    "ack-before-fsync": ("commits entr", r"n\d replied before writing it"),
     "figure-8": ("commits entr", "of an earlier term"),
     "read-waits-forever": ("get", "never serves this request"),
     "snapshot-without-y": ("restores a snapshot", "a key or a saved reply is wrong"),

@@ -305,10 +305,11 @@ impl<'a, 'b> Cluster<'a, 'b> {
             self.trace.cost.bytes += message.to_string().len();
             self.network.push(Packet { from: id, to, kind, serial, message });
         }
-        if self.mode == Mode::Record
-            && let Some(mistake) = self.trace.rules.check(id, &old, &self.servers)
-        {
-            self.trace.mistake.get_or_insert((mistake, self.trace.scenes.len() + 1));
+        if self.mode == Mode::Record {
+            self.trace.rules.note_packets(id, &self.servers[&id], self.network.len());
+            if let Some(mistake) = self.trace.rules.check(id, &old, &self.servers) {
+                self.trace.mistake.get_or_insert((mistake, self.trace.scenes.len() + 1));
+            }
         }
         self.check_properties(id, answer)
     }

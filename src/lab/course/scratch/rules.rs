@@ -2,7 +2,7 @@
 //!
 //! The damage that fails a stage often comes long after that step, and on another server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::Server;
 use super::protocol::Role;
@@ -17,11 +17,26 @@ pub struct Rules {
     leaders: BTreeMap<u64, State>,
     /// The last entry with which a candidate has campaigned in a term.
     candidates: BTreeMap<(u64, ServerId), (u64, usize)>,
+    /// By the position of each packet in the network.
+    senders: Vec<Sender>,
+}
+
+/// A server at the moment when it sent a packet.
+struct Sender {
+    id: ServerId,
+    state: State,
+    durable: State,
 }
 
 type Servers = BTreeMap<ServerId, Server>;
 
 impl Rules {
+    /// The server `id` has sent packets, so that the network now has `packet_count`.
+    pub fn note_packets(&mut self, id: ServerId, server: &Server, packet_count: usize) {
+        let sender = || Sender { id, state: server.state.clone(), durable: server.durable.clone() };
+        self.senders.resize_with(packet_count, sender);
+    }
+
     /// What the server `id` has done wrong since its state was `old`.
     pub fn check(&mut self, id: ServerId, old: &State, servers: &Servers) -> Option<String> {
         let server @ Server { role, state: new, .. } = &servers[&id];
@@ -109,11 +124,32 @@ impl Rules {
             "drops entries while it leads (Leader Append-Only)".into()
         } else if commits && copies <= size / 2 {
             format!("commits entry {index}, which is durable on {copies} of {size} servers (§5.3)")
+                + &self.early_acknowledgements(&servers[&id], servers)
         } else if commits && copies < size && new.log[index - 1] != term {
             format!("commits entry {index} of an earlier term by counting its replicas (§5.4.2)")
         } else {
             return None;
         })
+    }
+
+    /// Names the followers that have replied to the leader while its last committed entry was only
+    /// in their memory. The message itself is opaque, so this does not prove what it acknowledges.
+    fn early_acknowledgements(&self, leader: &Server, servers: &Servers) -> String {
+        let has_entry = |it: &State| it.shared(&leader.state.log) >= leader.state.commit_index;
+        let is_early = |it: &&Sender| {
+            it.state.term == leader.term && has_entry(&it.state) && !has_entry(&it.durable)
+        };
+        let senders = leader.received.iter().map(|&at| &self.senders[at]).filter(is_early);
+        let ids = senders.map(|it| it.id).filter(|id| !has_entry(&servers[id].durable));
+        let names = Vec::from_iter(BTreeSet::from_iter(ids).iter().map(ServerId::to_string));
+        match names.is_empty() {
+            true => String::new(),
+            false => format!(
+                ". {} replied before writing it to disk, so the mistake may be an early \
+                 acknowledgement there",
+                names.join(" and ")
+            ),
+        }
     }
 }
 
