@@ -189,6 +189,7 @@ class Quick(Exercise):
         report = self.lab(1, *options).stdout
         deviation = r"The deviation: one InstallSnapshot from n1 to n3 arrives much later\."
         self.assertRegex(report, deviation)
+        self.assertRegex(report, r"InstallSnapshot from n1.*\n.*\(sent \d+ steps earlier, in step")
         self.assertRegex(self.recording(report)["violation"]["detail"], deviation)
         again = self.lab(1, *options, "--seed", re.search(r"--seed (\d+)", report)[1])
         self.assertEqual(again.stdout, report)

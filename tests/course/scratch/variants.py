@@ -390,6 +390,8 @@ CAUSES = {
     "count-old-acks": ("commits entr", "durable on 2 of 5"),
     "ack-before-fsync": ("commits entr", r"n\d replied before writing it"),
     "figure-8": ("commits entr", "of an earlier term"),
+    "read-without-round": ("answers request", "when the request was sent"),
+    "retry-gets-current-value": ("answers request", "when the request took effect"),
     "read-waits-forever": ("get", "never serves this request"),
     "snapshot-without-y": ("restores a snapshot", "a key or a saved reply is wrong"),
     "snapshot-without-sessions": ("restores a snapshot", "repeats or skips a request"),

@@ -345,10 +345,15 @@ impl<'a, 'b> Cluster<'a, 'b> {
         server.commits += history.applied.len() - known;
         trace.cost.writes = history.applied.len();
         let is_current = server.applied == history.applied.len();
-        let checked = answer.reply.iter().flatten().try_for_each(|it| history.check_reply(id, it));
-        checked.inspect_err(|it| {
-            let has_wrong_value = is_current && it.property == LINEARIZABILITY;
+        for reply in answer.reply.iter().flatten() {
+            let Err(violation) = history.check_reply(id, reply) else { continue };
+            let has_wrong_value = is_current && violation.property == LINEARIZABILITY;
             blame_snapshot(has_wrong_value, "after which a key or a saved reply is wrong (§7)");
-        })
+            if *mode == Mode::Record {
+                trace.mistake.get_or_insert((violation.detail.clone(), trace.scenes.len() + 1));
+            }
+            return Err(violation);
+        }
+        Ok(())
     }
 }

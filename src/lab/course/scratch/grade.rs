@@ -15,13 +15,15 @@ use super::schedule::Stage;
 use super::search::{Outcome, run_deviation, run_seed};
 use crate::config::limits::GRADER_STEPS_SHOWN_MAX;
 use crate::lab::course::engine::Packet;
-use crate::lab::course::engine::recording::{Recording, Scene};
+use crate::lab::course::engine::recording::{Label, Recording, Scene};
 use crate::lab::course::grader::RECORDING_ELEMENT;
 use crate::lab::course::handout;
 use crate::raft::types::ServerId;
 
 /// The steps that a report shows after a recovery has stopped making progress.
 const RECOVERY_STEPS_SHOWN: usize = 30;
+/// The report gives the age of a message that arrives at least this many steps after it was sent.
+const LATE_STEPS: usize = 5;
 /// With `--thorough`, a line reports the progress after this many deviations.
 const PROGRESS_INTERVAL: usize = 50;
 
@@ -187,14 +189,18 @@ fn explain(grading: &Grading, mut outcome: Outcome, output: &mut dyn Write) -> i
     writeln!(output, "  replay  {} --stage {stage} --seed {seed}{thorough}\n", grading.command)
 }
 
+/// The packets in the order of the network, each with the number of the step that has sent it.
+fn sent_packets(scenes: &[Scene]) -> Vec<(usize, &Packet<Label>)> {
+    let steps = (1..).zip(scenes);
+    steps.flat_map(|(step, it)| it.sent.iter().map(move |packet| (step, packet))).collect()
+}
+
 /// The last lost message of each type that the first `count` steps have sent to or from a server.
 /// It may be long before the steps that the report shows.
 fn lost_messages(scenes: &[Scene], count: usize, server: ServerId) -> String {
     let received = BTreeSet::from_iter(scenes.iter().filter_map(|it| it.received));
-    let steps = (1..=count).zip(scenes);
-    let sent = steps.flat_map(|(step, it)| it.sent.iter().map(move |packet| (step, packet)));
     let (mut lines, mut types) = (Vec::new(), BTreeSet::new());
-    for (position, (step, packet)) in Vec::from_iter(sent).into_iter().enumerate().rev() {
+    for (position, (step, packet)) in sent_packets(&scenes[..count]).into_iter().enumerate().rev() {
         let Packet { from, to, kind, .. } = packet;
         if [from, to].contains(&&server)
             && !received.contains(&position)
@@ -211,14 +217,19 @@ fn lost_messages(scenes: &[Scene], count: usize, server: ServerId) -> String {
 
 /// Prints the steps that lead to the first mistake, and those that lead to the violation.
 fn print_steps(Trace { scenes, mistake, .. }: &Trace, output: &mut dyn Write) -> io::Result<()> {
-    let packets = Vec::from_iter(scenes.iter().flat_map(|it| &it.sent));
+    let packets = sent_packets(scenes);
     let guilty = mistake.as_ref().map_or(scenes.len(), |it| it.1);
     let leads_to = |end, number| (number..number + GRADER_STEPS_SHOWN_MAX).contains(&end);
     let is_shown = |number| leads_to(guilty, number) || leads_to(scenes.len(), number);
     for (number, scene) in (1..).zip(scenes).filter(|it| is_shown(it.0)) {
         writeln!(output, "{number:>6}  {}", scene.sentence)?;
         if let Some(position) = scene.received {
-            writeln!(output, "            {}", packets[position].message.text)?;
+            let (sent_in, packet) = packets[position];
+            let age = match number - sent_in {
+                age @ LATE_STEPS.. => format!("  (sent {age} steps earlier, in step {sent_in})"),
+                _ => String::new(),
+            };
+            writeln!(output, "            {}{age}", packet.message.text)?;
         }
         if let Some((text, _)) = mistake.as_ref().filter(|_| number == guilty) {
             writeln!(output, "   ^^^  The first mistake: {text}.")?;
