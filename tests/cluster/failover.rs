@@ -19,7 +19,6 @@ fn completed(operations: &[Operation]) -> usize {
 
 /// S22, S59, S71: they see only a pause, and every INCR is applied exactly once.
 #[test]
-#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn clients_of_followers_see_no_error_when_the_leader_is_killed() {
     let cluster = Cluster::start(3);
     (0..rounds()).for_each(|_| _ = kill_the_leader_under_load(&cluster));
@@ -105,7 +104,6 @@ fn five_servers_survive_a_leader_restart() {
 
 /// S21, S61: the other servers elect a new leader while the old one is stopped.
 #[test]
-#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_paused_leader_serves_no_stale_read_after_it_resumes() {
     let cluster = Cluster::start(3);
     let load = Load::mixed(&cluster.addresses());
@@ -131,7 +129,6 @@ fn a_paused_leader_serves_no_stale_read_after_it_resumes() {
 
 /// S3, S22, S60: they restart in a different order, and no acknowledged write is lost.
 #[test]
-#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn all_servers_killed_at_once_lose_nothing() {
     let cluster = Cluster::start(3);
     let load = Load::mixed(&cluster.addresses());

@@ -15,7 +15,6 @@ use crate::support::{Cluster, Connection, LEADER_TIMEOUT, Load, let_load_run, wa
 /// S67: under load, the server exits with code 0 within 5 s and loses nothing. It ignores SIGHUP,
 /// which a closing terminal sends.
 #[test]
-#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn sigterm_shuts_a_server_down_gracefully() {
     let cluster = Cluster::start(3);
     let load = Load::mixed(&cluster.addresses());

@@ -151,6 +151,24 @@ STYLES = {
     ],
 }
 
+REPLY = 'self.post(\n            sender, "AppendEntriesReply", success=success'
+# Section 5.3: a follower rejects all of its uncommitted entries of the conflicting term at once.
+BACK_UP_BY_TERM = (
+    REPLY,
+    "while not success and self.commit_index + 1 < index < len(self.log) and (\n"
+    '            self.log[index - 1]["term"] == self.log[index]["term"]):\n'
+    "            index -= 1\n"
+    "        " + REPLY,
+)
+BATCHES = [1, 8, 16, 64, 1000]
+
+
+def constants(batch, backs_up_by_term):
+    """The edits for the size of a batch, and for the way in which a leader backs up."""
+    size = ("BATCH_ENTRIES = 2", f"BATCH_ENTRIES = {batch}")
+    return [size, BACK_UP_BY_TERM] if backs_up_by_term else [size]
+
+
 UP_TO_DATE = 'message["last"] >= self.last()'
 CLEAR_VOTE = ("prev_term, index =", "self.voted_for = None; prev_term, index =")
 
@@ -314,6 +332,15 @@ SNAPSHOT_MISTAKES = {
         (
             "if success:",
             'self.log.entries += message["entries"] * (index == 0 < self.log.start)\n'
+            "        if success:",
+        ),
+    ],
+    "first-entries-replace-those-after-a-snapshot": [
+        (
+            "if success:",
+            'if index == 0 < self.log.start and message["entries"]:\n'
+            '            self.log.entries[1:2] = message["entries"][:1]\n'
+            "            self.persist(self.log.start + 1)\n"
             "        if success:",
         ),
     ],
