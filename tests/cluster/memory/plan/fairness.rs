@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::thread;
 use std::time::Duration;
 
+use fastrand::Rng;
 use socket2::SockRef;
 
 use super::bystanders::LONG_DEADLINE;
@@ -165,6 +166,29 @@ fn a_short_read_overtakes_slow_reads() {
     let mut client = connect(&servers, Protocol::Resp);
     let readers = make_busy(&servers, || Readers::start(&servers, 24, &count_members, 1));
     assert_eq!(client.request("LRANGE recent 0 -1")[0], format!("*{ELEMENTS}"));
+    readers.assert_most_are_unanswered();
+}
+
+/// A few survivors of each size keep much memory resident. Waiting for reads would free none of it.
+#[test]
+#[ignore = "slow: fills and fragments a heap"]
+fn scripts_and_renewals_overtake_long_reads_on_a_fragmented_heap() {
+    let (servers, mut random) = (start(128), Rng::with_seed(1));
+    set_long_keys(&servers, LONG_KEYS / 4);
+    let mut client = connect(&servers, Protocol::Resp);
+    let lease = client.integer("LEASE GRANT 86400000");
+    let mut keys: Vec<String> = Vec::new();
+    for bytes in [1000, 1350, 1800, 2500, 3300] {
+        let deleted = keys.into_iter().filter(|_| random.u8(..20) > 0).map(String::into_bytes);
+        send(&servers, [request_with("DEL nothing", deleted)]);
+        keys = (0..22_000_000 / (bytes + 100)).map(|it| format!("{bytes}:{it}")).collect();
+        send(&servers, keys.chunks(200).map(|keys| mset(keys, bytes)));
+    }
+    // One read, because later reads would stay unanswered behind a script that waits.
+    let search = slow_search(LONG_KEY_BYTES / 2);
+    let readers = make_busy(&servers, || Readers::start(&servers, 1, &search, 1));
+    assert_eq!(client.integer("EVAL return(redis.call('INCR','count')) 0"), 1);
+    assert!(client.integer(&format!("LEASE RENEW {lease}")) > 0);
     readers.assert_most_are_unanswered();
 }
 
