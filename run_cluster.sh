@@ -87,6 +87,10 @@ build() {
     if [[ $profile == dev && -n $(git -C "$root" status --porcelain -uno src 2>/dev/null) ]]; then
         export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-1}
     fi
+    if [[ ! -e $target/${mode/quick/debug}/raft-server ]]; then
+        echo "The first run compiles the server, which takes several minutes. With --mini, a small" \
+            "server starts in about half a minute." >&2
+    fi
     # bash handles a signal at once only while it waits for a background job. With -m the job has a
     # process group of its own, so that the compilers can be stopped with it.
     trap 'trap "" INT TERM HUP; kill -TERM -- "-$!" 2>/dev/null || true; wait; exit 0' INT TERM HUP
