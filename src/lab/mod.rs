@@ -91,7 +91,8 @@ pub struct Lesson {
 impl Rule {
     /// The rule that the mutant with this name breaks.
     pub fn named(name: &str) -> Option<Rule> {
-        Rule::ALL.iter().copied().find(|rule| rule.lesson().name == name)
+        let is_named = |mutant: &Mutant| mutant.name == name || mutant.alias == Some(name);
+        Rule::ALL.iter().copied().find(|rule| is_named(rule.mutant()))
     }
 
     /// Describes the rule and its mutant.

@@ -12,6 +12,8 @@
 //!      self.commit_to(index);
 //! ```
 //!
+//! An optional `alias:` is a name that the mutant had in a release.
+//!
 //! An indented line continues the field above it, and a line that starts with `#` is a comment.
 //! Each `@@` starts an edit, written like a hunk of a unified diff. Its context and `-` lines must
 //! occur exactly once in the file, not counting the file's unit tests. Whitespace, commas and
@@ -21,6 +23,7 @@
 #[derive(Debug, Default)]
 pub(super) struct Mutant {
     pub name: String,
+    pub alias: Option<&'static str>,
     pub variant: String,
     pub rule: String,
     pub source: String,
@@ -77,6 +80,7 @@ impl Mutant {
             "variant" => &mut self.variant,
             "rule" => &mut self.rule,
             "source" => &mut self.source,
+            "alias" => return self.alias.replace(value).is_none().then_some(()),
             "breaks" => {
                 self.properties.push(value);
                 return Some(());

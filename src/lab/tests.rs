@@ -98,3 +98,9 @@ fn an_edit_that_does_not_apply_is_reported() {
     assert!(unchanged.is_err_and(|error| error.contains("change nothing")));
     assert!(record::parse("mutant: a\nrules: typo\n").is_err());
 }
+
+#[test]
+fn a_mutant_keeps_its_released_name() {
+    assert_eq!(super::Rule::named("stamps-fall"), Some(super::Rule::StampsNeverFall));
+    assert_eq!(super::Rule::StampsNeverFall.lesson().name, "timestamps-decrease");
+}

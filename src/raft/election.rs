@@ -181,7 +181,7 @@ impl Raft {
         // If it were acknowledged, the new leader would count entries that this server lacks.
         // Mutant: `ack-outlives-term`
         (self.verified_index, self.acked_index) = (Index::ZERO, Index::ZERO);
-        // Mutant: `debts-outlive-term`
+        // Mutant: `pending-replies-outlive-term`
         self.pending_replies.clear();
         self.timer.term_begins();
         self.snapshots.abort_incoming();

@@ -49,7 +49,7 @@
 //! for RequestVote, `IS` for InstallSnapshot (Figure 13), and `ALL`, `F`, `C` and `L` for the rules
 //! for all servers, followers, candidates and leaders. `(S23)` is a row of `tests/scenarios.md`.
 //!
-//! A *mutant* is a deliberate bug that breaks one guard, and a comment at the guard names it.
+//! A *mutant* is a deliberate bug that breaks one guard, and most guards name theirs in a comment.
 //! `raft-server lab run NAME` searches for a run in which the bug does harm. The course's exercises
 //! leave the names out.
 

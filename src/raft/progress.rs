@@ -205,7 +205,7 @@ impl Progress {
         self.next_index = self.next_index.max(self.match_index.next());
         // Heartbeat acks do not wait for the follower's disk. If they freed the window, the leader
         // would keep sending to a follower whose disk hangs, until that follower's memory is full.
-        // Mutant: `echo-frees-window`
+        // Mutant: `heartbeat-ack-frees-window`
         while let Some(&(last, bytes)) = self.in_flight.front()
             && last <= match_index
         {
@@ -219,7 +219,7 @@ impl Progress {
         assert!(next_index > self.match_index, "a probe stays above match_index");
         assert!(next_index <= self.next_index, "a probe goes back, never forward");
         self.reset(next_index, Mode::Probe { sent: false });
-        // Mutant: `news-lost-with-its-link`
+        // Mutant: `commit-notice-not-resent`
         self.assume_notices_lost();
     }
 

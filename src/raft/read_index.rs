@@ -80,7 +80,7 @@ impl Raft {
         let index = self.commit_index.max(leader.noop_index);
         // An ack of the current number may have been sent before the read arrived.
         // Another leader could have been elected and completed a write in between.
-        // Mutant: `read-joins-old-round`
+        // Mutant: `read-joins-old-heartbeat`
         let seq = leader.heartbeat_seq.next();
         let pending = UnconfirmedRead { read, index, round: seq, asker: requester };
         if self.is_confirmed(leader, &pending) {
@@ -117,8 +117,8 @@ impl Raft {
         let has_acked = |server: ServerId| {
             server == self.id || server == requester || leader.progress[&server].round_echoed >= seq
         };
-        // Mutant: `read-without-round`
-        // Mutant: `asker-is-enough`
+        // Mutant: `read-without-heartbeat`
+        // Mutant: `requester-is-enough`
         self.log.membership().has_majority(has_acked) && index <= self.commit_index
     }
 

@@ -25,7 +25,7 @@ impl Raft {
 
     /// The previous leader's clock may have been ahead, so the last timestamp is a lower bound.
     pub(in crate::raft) fn next_timestamp(&self) -> Timestamp {
-        // Mutant: `stamps-fall`
+        // Mutant: `timestamps-decrease`
         self.log_time.max(self.log.last_timestamp())
     }
 }
