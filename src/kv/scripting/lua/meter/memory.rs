@@ -11,7 +11,7 @@
 use mlua::{Lua, Result, Table, Value};
 
 use super::heap::Estimates;
-use super::{Halt, Meter, NAME_BYTES, charge, meter, retry_if_reused, shared, stop};
+use super::{Halt, Meter, MeterGuard, NAME_BYTES, charge, meter, retry_if_reused, shared, stop};
 use crate::config::limits::{
     SCRIPT_BUFFER_BYTES_MAX, SCRIPT_COLLECTION_BYTES, SCRIPT_MEMORY_BYTES_MAX,
 };
@@ -145,11 +145,7 @@ fn count_object(lua: &Lua, bytes: usize, units_per_step: u64) -> Result<()> {
 }
 
 /// Counts a string that has just been made. It may collect garbage.
-pub(super) fn count_string_bytes(
-    lua: &Lua,
-    mut meter: mlua::AppDataRefMut<'_, Meter>,
-    bytes: usize,
-) -> Result<()> {
+pub(super) fn count_string_bytes(lua: &Lua, mut meter: MeterGuard, bytes: usize) -> Result<()> {
     let steps = bytes as u64 / 16 / meter.tariff.light_units_per_step;
     meter.measure(lua, bytes);
     meter.claim(0)?;
@@ -157,7 +153,7 @@ pub(super) fn count_string_bytes(
     count_garbage(lua, meter, bytes)
 }
 
-fn count_garbage(lua: &Lua, mut meter: mlua::AppDataRefMut<'_, Meter>, bytes: usize) -> Result<()> {
+fn count_garbage(lua: &Lua, mut meter: MeterGuard, bytes: usize) -> Result<()> {
     meter.bytes_since_collection += bytes;
     if !meter.is_collection_due() {
         return Ok(());

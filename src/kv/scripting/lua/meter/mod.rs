@@ -6,6 +6,7 @@
 //!
 //! | file | content |
 //! |---|---|
+//! | `current.rs` | where the meter is kept |
 //! | `tariff.rs` | the charges that differ between cluster versions |
 //! | `memory.rs`, `heap.rs` | allocations, the collector, and the limit on memory |
 //! | `strings.rs`, `similar.rs` | the cost of making a string |
@@ -13,6 +14,7 @@
 //! | `position.rs` | the line of an error |
 
 mod chains;
+mod current;
 mod heap;
 mod memory;
 mod position;
@@ -24,11 +26,13 @@ mod tariff;
 
 use std::collections::BTreeMap;
 
-use mlua::{AppDataRefMut, Error, Function, HookTriggers, Lua, MultiValue, Result, Table, Value};
+use mlua::{Error, Function, HookTriggers, Lua, MultiValue, Result, Table, Value};
 
 use super::host::{Host, Limit};
 use crate::config::limits::SCRIPT_CALL_VALUES_MAX;
 pub(super) use chains::Chains;
+use current::MeterGuard;
+pub(super) use current::meter;
 pub(super) use heap::Heap;
 pub(super) use memory::{
     allocate, check_buffer, check_memory, check_result, collect, count_name, hold,
@@ -203,11 +207,6 @@ fn halted() -> Error {
     Error::runtime("the script was stopped")
 }
 
-/// Do not hold the result across a call into Lua.
-pub(super) fn meter(lua: &Lua) -> AppDataRefMut<'_, Meter> {
-    lua.app_data_mut().expect("every interpreter has a meter")
-}
-
 pub(super) fn shared(lua: &Lua) -> mlua::AppDataRef<'_, Tables> {
     lua.app_data_ref().expect("every interpreter has the meter's tables")
 }
@@ -225,7 +224,7 @@ pub(super) fn install(lua: &Lua) -> Result<Tables> {
         tables.environment.raw_set(switch.variable(), false)?;
     }
     lua.set_app_data(tables.clone());
-    lua.set_app_data(Meter { steps_left: u64::MAX, ..Meter::default() });
+    current::set(Meter { steps_left: u64::MAX, ..Meter::default() });
     Ok(tables)
 }
 
