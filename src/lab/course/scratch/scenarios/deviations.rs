@@ -72,17 +72,21 @@ struct Class {
     write: Option<bool>,
     /// How many lists in a late message are not empty. This tells entries from a heartbeat.
     filled_lists: usize,
+    /// Who gets a late message that writes. One follower has taken its snapshot, and the other has
+    /// installed it.
+    receiver: Option<ServerId>,
 }
 
 impl Class {
     fn new(fault: Fault, shape: Option<Shape>, write: Option<bool>) -> Class {
-        Class { fault, shape, write, filled_lists: 0 }
+        Class { fault, shape, write, filled_lists: 0, receiver: None }
     }
 
     fn late(prefix: usize, packet: &Packet<Value>, write: Option<bool>) -> Class {
         let fields = packet.message.as_object().into_iter().flat_map(|it| it.values());
         let filled_lists = fields.filter_map(Value::as_array).filter(|it| !it.is_empty()).count();
-        Class { fault: Fault::Late(prefix), shape: Some(shape(packet)), write, filled_lists }
+        let (shape, receiver) = (Some(shape(packet)), write.map(|_| packet.to));
+        Class { fault: Fault::Late(prefix), shape, write, filled_lists, receiver }
     }
 }
 
