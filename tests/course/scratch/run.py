@@ -5,6 +5,7 @@ minutes, and `Speed` needs a release build and an idle machine.
 """
 
 import contextlib
+import itertools
 import json
 import os
 import random
@@ -20,14 +21,18 @@ from pathlib import Path
 from unittest import mock
 
 from variants import (
+    BATCHES,
+    BY_TERM_MISTAKES,
     CAUSES,
     GO_ELECTION,
     HARMLESS,
     MAP_ORDER,
     MISTAKES,
+    NEED_A_LIMITED_BATCH,
     NO_SNAPSHOTS,
     STYLE_MISTAKES,
     STYLES,
+    constants,
     edited,
     source,
 )
@@ -82,7 +87,7 @@ class Exercise(unittest.TestCase):
         return json.loads(self.lab(code, "grade", ".", *RUN, "--json", *options).stdout)
 
     def mistake(self, style, name):
-        stage, *edits = (MISTAKES | STYLE_MISTAKES.get(style, {}))[name]
+        stage, *edits = (MISTAKES | STYLE_MISTAKES.get(style, {}) | BY_TERM_MISTAKES)[name]
         return stage, STYLES[style] + edits + ([] if stage == "snapshots" else [NO_SNAPSHOTS])
 
     def check_cause(self, name):
@@ -102,10 +107,12 @@ class Exercise(unittest.TestCase):
         page = (self.directory / re.search(r"page +(.*)", report)[1]).read_text()
         return json.loads(re.search(r'id="recording">(.*?)</script>', page)[1])
 
-    def check_mistake(self, style, name):
+    def check_mistake(self, style, name, more_edits=()):
         stage, edits = self.mistake(style, name)
-        with self.subTest(style=style, mistake=name):
-            failure = self.scores(1, edits, "--stage", stage)["stages"][0]["failure"]
+        with self.subTest(style=style, mistake=name, more_edits=more_edits):
+            failure = self.scores(1, [*edits, *more_edits], "--stage", stage)["stages"][0][
+                "failure"
+            ]
             print(f"{style}, {name}: seed {failure['seed']}, {failure['property']}")
             # An edit that merely broke the program would prove nothing.
             self.assertNotIn("The program", failure["property"], failure["detail"])
@@ -133,6 +140,10 @@ class Quick(Exercise):
     def test_figure_8_and_a_vote_before_fsync_are_caught(self):
         self.check_mistake("solution", "figure-8")
         self.check_mistake("solution", "vote-before-fsync")
+
+    def test_the_length_of_a_term_follows_the_batch(self):
+        self.check_mistake("solution", "figure-8", constants(16, backs_up_by_term=False))
+        self.check_mistake("solution", "commit-beyond-the-batch", constants(64, True))
 
     def test_faults_follow_a_recovery(self):
         self.check_mistake("solution", "idle-without-a-log")
@@ -293,6 +304,17 @@ class Soak(Exercise):
             for name in MISTAKES | mistakes:
                 if (style, name) not in HARMLESS:
                     self.check_mistake(style, name)
+
+    def test_the_verdict_does_not_depend_on_the_batch_or_on_backing_up(self):
+        for batch, by_term in itertools.product(BATCHES, (False, True)):
+            edits = constants(batch, by_term)
+            with self.subTest(batch=batch, by_term=by_term):
+                self.assertEqual(self.scores(0, edits, "--all")["score"], 6)
+            for name in MISTAKES | STYLE_MISTAKES["solution"]:
+                if batch < max(BATCHES) or name not in NEED_A_LIMITED_BATCH:
+                    self.check_mistake("solution", name, edits)
+            if by_term and batch < max(BATCHES):
+                self.check_mistake("solution", "commit-beyond-the-batch", edits)
 
 
 class Speed(Exercise):

@@ -404,6 +404,16 @@ HARMLESS = {("pre-vote", "heartbeat-keeps-timer")}
 # That style writes its whole log in any case.
 HARMLESS |= {("figure-2", "compact-drops-later-entries")}
 
+# A message with all missing entries has the leader's no-op, and reaches every conflict.
+NEED_A_LIMITED_BATCH = {"figure-8", "commit-beyond-match"}
+# A leader that backs up entry by entry stops exactly at the conflict.
+BY_TERM_MISTAKES = {
+    "commit-beyond-the-batch": (
+        "replication",
+        ('"commit"], index)', '"commit"], len(self.log) - 1)'),
+    )
+}
+
 # What the step that the report marks has changed, and the rule that it has broken.
 CAUSES = {
     "vote-twice": ("votes for", "withdraws its vote"),
