@@ -45,7 +45,7 @@ soak root               2  network partitions, the StatefulSet and full file sys
 soak runbooks           2  the commands of the manual, on hosts made of namespaces (needs root)
 soak deployment        13  the Docker commands of the manual (needs a Docker engine and Compose 2)
 soak course-exercises  15  the exercises, and their grader against every mutant of their functions
-soak course-scratch    22  the grader of scratch against every design and mistake
+soak course-scratch    60  the grader of scratch against every design and mistake
 soak package           10  installs the output of cargo package, and uses it in an empty directory
 soak redis-suite       12  the tests of Redis against a cluster, and our client suite against Redis
 soak redis-seeds        1  many seeds of the comparison with Redis
