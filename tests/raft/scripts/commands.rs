@@ -19,6 +19,7 @@
 //! | `drop 1->2` | what is on this wire is lost; also several wires, or `drop all` |
 //! | `copy 1->2`, `repeat 1->2` | sets aside a copy of what is on this wire; puts it there again |
 //! | `elect 1` | `timeout 1` and `settle`, showing only the events of server 1 |
+//! | `win 1` | server 1 is elected; its first AppendEntries are shown, and the votes are not |
 //! | `campaign 1` | `timeout 1` and its pre-vote, which is not shown: server 1 is a candidate |
 //! | `without-raft x=1 2 3` | in a lesson, servers 2 and 3 show this write, bypassing the log |
 //! | `with-raft` | they show the result of their logs again |
@@ -81,6 +82,7 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
             let output = cluster.take_output().into_iter();
             output.filter(|line| line.starts_with(&own_prefix)).for_each(|line| cluster.note(line));
         }
+        ["win", id] => win(cluster, server(id)?)?,
         ["campaign", id] => campaign(cluster, server(id)?)?,
         ["without-raft", command, ids @ ..] => {
             for id in servers(ids)? {
@@ -164,6 +166,19 @@ fn campaign(cluster: &mut Cluster, id: ServerId) -> Result<(), String> {
     match cluster.raft(id)?.status().role {
         RoleName::Candidate => Ok(()),
         _ => Err(format!("{id} does not win its pre-vote")),
+    }
+}
+
+/// The new leader's first messages stay in flight.
+fn win(cluster: &mut Cluster, id: ServerId) -> Result<(), String> {
+    campaign(cluster, id)?;
+    cluster.work();
+    round(cluster)?; // the requests for votes arrive
+    cluster.take_output();
+    round(cluster)?;
+    match cluster.raft(id)?.status().role {
+        RoleName::Leader => Ok(()),
+        _ => Err(format!("{id} does not win its election")),
     }
 }
 

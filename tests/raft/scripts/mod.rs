@@ -66,6 +66,7 @@ fn scripts_below(folder: &Path) -> Vec<PathBuf> {
 fn run_script(name: &str, script: &str) -> String {
     let mut cluster = cluster::Cluster::new(3);
     let mut actual = String::new();
+    let has_reads = script.contains("\n> read ");
     for (number, line) in script.lines().enumerate() {
         if line.is_empty() || line.starts_with('#') {
             actual += line;
@@ -75,11 +76,17 @@ fn run_script(name: &str, script: &str) -> String {
             let output = commands::execute(&mut cluster, command)
                 .unwrap_or_else(|problem| panic!("{name}, line {}: {problem}", number + 1));
             for line in output {
+                let line = if has_reads { line } else { without_heartbeat_seq(&line) };
                 actual += &format!("{}\n", line.trim_end());
             }
         }
     }
     actual
+}
+
+/// Only reads depend on the sequence numbers of heartbeats.
+fn without_heartbeat_seq(line: &str) -> String {
+    Vec::from_iter(line.split(' ').filter(|word| !word.starts_with("round="))).join(" ")
 }
 
 /// Shows the recorded and the actual output from the first line that differs.
