@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Beside idle connections, a distant client uploads about as fast as with the best release.
 
-The program runs in a network namespace of its own. A TUN device stands in for the long link, because
-a relay would hide the server's TCP window from the client.
+The program runs in a network namespace of its own. A TUN device stands in for the long link,
+because a relay would hide the server's TCP window from the client.
 """
 
 import collections
