@@ -26,9 +26,9 @@ from variants import (
     CAUSES,
     GO_ELECTION,
     HARMLESS,
+    HARMLESS_BATCHES,
     MAP_ORDER,
     MISTAKES,
-    NEED_A_LIMITED_BATCH,
     NO_SNAPSHOTS,
     STYLE_MISTAKES,
     STYLES,
@@ -311,7 +311,7 @@ class Soak(Exercise):
             with self.subTest(batch=batch, by_term=by_term):
                 self.assertEqual(self.scores(0, edits, "--all")["score"], 6)
             for name in MISTAKES | STYLE_MISTAKES["solution"]:
-                if batch < max(BATCHES) or name not in NEED_A_LIMITED_BATCH:
+                if (name, batch) not in HARMLESS_BATCHES:
                     self.check_mistake("solution", name, edits)
             if by_term and batch < max(BATCHES):
                 self.check_mistake("solution", "commit-beyond-the-batch", edits)
