@@ -40,7 +40,7 @@ fn with_host(script: &mut dyn FnMut(&mut dyn Host)) -> (Databases, Vec<Event>, u
 }
 
 fn call(host: &mut dyn Host, line: &str) -> Result<RespValue, Limit> {
-    host.call(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>(), Resp::Two)
+    host.call(&Vec::from_iter(line.split(' ').map(|word| word.as_bytes().into())), Resp::Two)
 }
 
 #[test]
