@@ -407,7 +407,7 @@ HARMLESS |= {("figure-2", "compact-drops-later-entries")}
 # A message with all missing entries has the leader's no-op, and reaches every conflict.
 HARMLESS_BATCHES = {("figure-8", 1000), ("commit-beyond-match", 1000)}
 # A follower with only one unacknowledged entry has none behind the snapshot that it is sent.
-HARMLESS_BATCHES |= {("install-drops-suffix", 1)}
+HARMLESS_BATCHES |= {("install-drops-suffix", 1), ("slow-install-drops-later-entries", 1)}
 # A leader that backs up entry by entry stops exactly at the conflict.
 BY_TERM_MISTAKES = {
     "commit-beyond-the-batch": (
