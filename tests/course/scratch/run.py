@@ -145,6 +145,11 @@ class Quick(Exercise):
         self.check_mistake("solution", "figure-8", constants(16, backs_up_by_term=False))
         self.check_mistake("solution", "commit-beyond-the-batch", constants(64, True))
 
+    def test_a_long_term_fails_no_correct_program_with_large_batches(self):
+        for seed in ("22", "34"):
+            edits = [*constants(100, False), NO_SNAPSHOTS]
+            self.scores(0, edits, "--stage", "replication", "--seed", seed)
+
     def test_faults_follow_a_recovery(self):
         self.check_mistake("solution", "idle-without-a-log")
 

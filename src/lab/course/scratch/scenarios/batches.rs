@@ -9,8 +9,7 @@ use crate::lab::course::scratch::cluster::Cluster;
 use crate::lab::course::scratch::properties::Check;
 use crate::raft::types::ServerId;
 
-/// A larger batch counts as unlimited. With more entries in one message, a correct follower that
-/// writes its whole log for each of them would exceed the limit on an answer.
+/// A larger batch counts as unlimited, because longer terms would take too long to grade.
 const BATCH_ENTRIES_MAX: usize = 100;
 
 /// For a term that is not fitted to the batch.
@@ -67,7 +66,11 @@ pub fn conflict_behind_a_batch(cluster: &mut Cluster, entries: usize) -> Check {
 impl Cluster<'_, '_> {
     /// The leader stores these sets, and all of its messages are lost.
     fn append_alone(&mut self, leader: ServerId, sets: usize) -> Check {
-        self.at_each(&vec![leader; sets], Action::Propose)?;
+        for _ in 0..sets {
+            self.next((leader, Action::Propose))?;
+            // Otherwise one answer would release the messages of all sets, and might be too long.
+            self.next((leader, Action::Sync))?;
+        }
         self.deliver(&[leader], |_| false)
     }
 
