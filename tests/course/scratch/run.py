@@ -144,6 +144,8 @@ class Quick(Exercise):
     def test_the_length_of_a_term_follows_the_batch(self):
         self.check_mistake("solution", "figure-8", constants(16, backs_up_by_term=False))
         self.check_mistake("solution", "commit-beyond-the-batch", constants(64, True))
+        self.check_mistake("pre-vote", "figure-8", constants(32, False))
+        self.check_mistake("pre-vote", "commit-beyond-the-batch", constants(32, True))
 
     def test_a_long_term_fails_no_correct_program_with_large_batches(self):
         for seed in ("22", "34"):

@@ -41,6 +41,8 @@ pub fn figure_8(cluster: &mut Cluster, entries: usize) -> Check {
     cluster.elect(&[e, c, d])?;
     cluster.replicate(&[e], 1)?;
     cluster.elect(&[a, c, b])?;
+    // The first acknowledgement of `c` will then complete a majority.
+    cluster.time_out(&[a, b])?;
     cluster.send_until_applied(&[a, b, c], entries)?;
     cluster.elect(&[e, c, d])?;
     cluster.replicate(&[e, c, d], 1)
@@ -49,7 +51,7 @@ pub fn figure_8(cluster: &mut Cluster, entries: usize) -> Check {
 /// The last entry of `a` conflicts with a committed one. If `c` backs up over that whole term, its
 /// first batch ends before the conflict, and `a` must commit no further (Figure 2).
 pub fn conflict_behind_a_batch(cluster: &mut Cluster, entries: usize) -> Check {
-    let [a, b, c, d, _] = ALL;
+    let [a, b, c, d, e] = ALL;
     cluster.elect(&ALL)?;
     // `a` does not learn that these are committed, so its rejection may point before them.
     cluster.replicate_to_minority([a, b], entries)?;
@@ -59,7 +61,7 @@ pub fn conflict_behind_a_batch(cluster: &mut Cluster, entries: usize) -> Check {
     let committed = cluster.history.applied.len() + entries + 1;
     cluster.send_until(&[b, c, d], entries, |it| it.servers[&c].applied >= committed)?;
     // The first message of `b` would begin at the conflict, but that of `c` begins after it.
-    cluster.elect(&[c, b, d])?;
+    cluster.elect(&[c, d, e])?;
     cluster.send_until(&[c, a, b], entries, |it| it.servers[&a].applied >= committed)
 }
 
