@@ -16,7 +16,7 @@ const LAYERS: [(&str, &[&str]); 35] = [
     ("lab", &["dashboard::Recording", "config::real_path", "raft::types::ServerId"]),
     ("raft", &[]),
     ("kv::numeral", &[]),
-    ("kv::scripting::lua", &["kv::numeral"]),
+    ("kv::scripting::lua", &["kv::numeral", "kv::bytes::Bytes"]),
     ("kv::rdb", &[]),
     ("kv", &["kv::scripting::lua", "kv::numeral", "kv::rdb"]),
     (
