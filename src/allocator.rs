@@ -27,7 +27,7 @@ fn uses_system(block_bytes: usize) -> bool {
 }
 
 // SAFETY: Each call passes its caller's guarantees on to one of two sound allocators. The choice
-// depends only on the block's size, which the caller must repeat, and on a value that never changes.
+// depends only on the block's size, which the caller must repeat, and on a value that is fixed.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         match uses_system(layout.size()) {
