@@ -27,16 +27,16 @@
 //! 1. A pool borrows what is spare. When nothing is spare, the pool that has borrowed most must
 //!    shrink first ([`shares`]).
 //! 2. Requests in progress must fit in the clients' share. A request that does not fit waits for
-//!    its turn or for the overdraft, and is refused unexecuted if its deadline comes first. Only
-//!    slow memory is borrowed, and then does not count against that share. While other clients hold
-//!    much memory, a client with many unread replies must read before it is served further. If
-//!    `limits.client_memory_bytes` is set, a connection may borrow only a few MiB, and only for
-//!    replies.
+//!    its turn or for the overdraft, and is refused unexecuted if its deadline comes first. The
+//!    clients borrow only for slow memory, which then does not count against their share. While
+//!    other clients hold much memory, a client with many unread replies must read before it is
+//!    served further. If `limits.client_memory_bytes` is set, a connection may borrow only a few
+//!    MiB, and only for replies.
 //! 3. Slow memory, and the slow read that has the overdraft, may even take the memory that is kept
 //!    free for an entry, until an entry or a large request recalls it. A recalled read starts again
 //!    ([`slow_reads`]).
-//! 4. A client that has stalled for a second is evicted if its memory cannot be borrowed and others
-//!    need that memory. The largest go first ([`enforcer`]).
+//! 4. A client that has stalled for a second is evicted if the clients cannot borrow enough to
+//!    cover its memory, and others need that memory. The largest go first ([`enforcer`]).
 //! 5. While memory is short, the applier waits for memory that is freed without its help: unread
 //!    replies (usually only beyond twice the clients' share), slow reads, a snapshot, or the
 //!    garbage of the [`reclaimer`]. If nothing of that kind holds the memory, it goes on. After
@@ -44,7 +44,7 @@
 //!    reading. Reads and short commands need less: for them, memory is short only if less than the
 //!    share of the process is free ([`pressure`]).
 //! 6. A *large request*, which exceeds a quarter of the clients' share, waits until three times its
-//!    size is free for its copies.
+//!    size is free for its copies. It is refused if its deadline comes first.
 //! 7. New connections beyond their pool's share are refused if memory is short and the shortage
 //!    will not pass by itself, or if nothing at all is free.
 //! 8. Writes slow down if they use up memory faster than a snapshot progresses ([`pacing`]).
@@ -60,7 +60,8 @@
 //!
 //! Now a script commits. It may need 64 MiB, so the applier recalls that amount and waits. If the
 //! clients read their replies, the script runs and nothing is lost. If they stay stalled, they are
-//! evicted, the largest first, until the script can run. [`policy::borrowing`] has the arithmetic.
+//! evicted, the largest first. The script runs as soon as 64 MiB are free. [`policy::borrowing`]
+//! has the arithmetic.
 //!
 //! # Other files
 //!
