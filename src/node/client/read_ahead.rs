@@ -28,7 +28,7 @@ pub enum ReadAheadStatus {
 
 impl Client {
     /// Reads what a waiting connection takes. `scratch` holds one read. After an error, the caller
-    /// must abort the connection.
+    /// must report that the socket has failed.
     pub fn read_ahead(&self, scratch: &mut [u8], now: Instant) -> io::Result<ReadAheadStatus> {
         for reads in 0..READS_MAX {
             match self.read_ahead_once(scratch, now)? {

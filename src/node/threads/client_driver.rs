@@ -196,6 +196,10 @@ pub fn read_failed(node: &Node, client: &Client, error: &io::Error) {
         log::warn!("closing the connection of client {address} times={times}: TLS failed: {error}");
     }
     client.socket_failed(error.kind());
+    // Usually the next read finds the end of the input. A socket that fails again has no more.
+    if client.with_connection(|it| std::mem::replace(&mut it.disconnect.has_read_failed, true)) {
+        client.abort();
+    }
 }
 
 /// Releases everything that the server holds for a client.
