@@ -84,7 +84,7 @@ def batches_that_are_sent_and_closed(session):
         "scripts": [("EVAL", PUSH_SCRIPT, 1, *push[1:]) for push in PUSHES],
         "scripts with NX, as in BullMQ": [
             ("EVAL", f"redis.call('SET', 'id', 1, 'NX') {PUSH_SCRIPT}", 1, *push[1:])
-            for push in PUSHES
+            for push in PUSHES[:100]  # After a reset, Redis executes only what one read brings.
         ],
         "with QUIT": [*PUSHES, ("QUIT",), ("DEL", "jobs")],
         "before a blocking command": [*PUSHES, ("BLPOP", "none", 0), ("DEL", "jobs")],
