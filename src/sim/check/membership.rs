@@ -53,7 +53,8 @@ impl MembershipChecker {
     ) -> CheckResult {
         let (log, id, host) = (raft.log(), raft.id(), usize::from(host));
         if self.incarnations[host].replace(incarnation) != Some(incarnation) {
-            self.has_restored[host] = log.base() != EntryId::ZERO;
+            // The log's base does not show this, because a start may replay and drop entries.
+            self.has_restored[host] = raft.snapshots().newest().last != EntryId::ZERO;
         }
         self.register_entries(raft)?;
         // No entry holds the initial membership, so a server that joins learns it only from a
