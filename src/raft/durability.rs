@@ -20,7 +20,7 @@
 use std::hash::Hash;
 
 use super::Raft;
-use super::types::{Entry, HardState, Index, SnapshotId};
+use super::types::{Entry, HardState, Index, SnapshotId, Term};
 
 /// An upper bound on the framing around one entry and its batch on disk. Space is reserved for all
 /// of it with every entry, because an entry may be written in a batch of its own.
@@ -145,6 +145,21 @@ impl Durable {
     fn clamp_in_flight(&mut self, index_max: Index) {
         if let Some(write) = &mut self.in_flight {
             write.index = write.index.min(index_max);
+        }
+    }
+
+    /// Panics if the fields contradict each other, or the term and the log in memory.
+    pub(super) fn check_fields(&self, current_term: Term, last_index: Index) {
+        let mut written_term = self.hard_state.current_term;
+        if let Some(write) = &self.in_flight {
+            assert_eq!(write.ticket, self.last_ticket, "only the latest write is in flight");
+            assert!(write.index <= last_index, "truncation clamps the write in flight");
+            assert!(write.hard_state.current_term >= written_term, "no write lowers the term");
+            written_term = write.hard_state.current_term;
+        }
+        assert!(written_term <= current_term, "the disk is never ahead of the current term");
+        if let Some(base) = self.pending_base {
+            assert_eq!(self.index, base.last.index, "no entry is durable before the log's restart");
         }
     }
 }

@@ -12,8 +12,8 @@
 //! in flight fit into a window. A follower in either mode that needs a compacted entry is sent a
 //! *snapshot* (§7).
 //!
-//! Invariant: `match_index < next_index`. Only `match_index` matters for safety. `next_index` is a
-//! guess, and a wrong guess costs a round trip.
+//! Only `match_index` matters for safety. `next_index` is a guess above it, and a wrong guess costs
+//! a round trip. `Progress::check_fields` states how the other fields relate to these two.
 
 use std::collections::VecDeque;
 
@@ -253,5 +253,26 @@ impl Progress {
         self.commit_sent = Index::ZERO;
         self.settled_sent = Index::ZERO;
         self.round_sent = self.round_echoed;
+    }
+
+    /// Panics if the fields contradict each other.
+    pub(super) fn check_fields(&self) {
+        let mut last_sent = self.match_index;
+        for &(last, _) in &self.in_flight {
+            assert!(last > last_sent, "the entries in flight follow match_index, in log order");
+            last_sent = last;
+        }
+        if !self.in_flight.is_empty() {
+            assert_eq!(self.mode, Mode::Stream, "entries are in flight only while streaming");
+            assert_eq!(last_sent.next(), self.next_index, "next_index follows the last entry sent");
+        }
+        let bytes: usize = self.in_flight.iter().map(|(_, bytes)| bytes).sum();
+        assert_eq!(bytes, self.in_flight_bytes, "the window counts exactly what is in flight");
+        if let Mode::Snapshot(transfer) = &self.mode {
+            let last = transfer.snapshot.last.index;
+            assert!(last > self.match_index, "a snapshot sent is beyond match_index");
+            assert_eq!(last.next(), self.next_index, "next_index follows the snapshot being sent");
+            transfer.check_fields();
+        }
     }
 }

@@ -22,6 +22,7 @@ impl Server {
             self.cluster.version() <= self.required_version(),
             "peers must support the cluster version that is in force"
         );
+        self.raft.check_fields();
         self.gateway.check_invariants();
         self.large_writes.check_invariants(&self.raft);
     }

@@ -76,6 +76,12 @@ impl SnapshotTransfer {
         self.sent_bytes = self.stored_bytes;
         self.ask = true;
     }
+
+    /// Panics if the fields contradict each other.
+    pub(in crate::raft) fn check_fields(&self) {
+        assert!(self.stored_bytes <= self.sent_bytes, "what the follower has is not sent again");
+        assert!(self.sent_bytes <= self.total_bytes, "a chunk lies within its snapshot");
+    }
 }
 
 impl Raft {
