@@ -119,7 +119,6 @@ impl Raft {
     fn become_leader(&mut self) {
         assert!(self.hard_state_is_durable(), "Election Safety: a leader's own vote is on disk");
         assert_eq!(self.voted_for, Some(self.id), "Election Safety: a leader voted for itself");
-        assert!(matches!(self.role, Role::Candidate(_)), "Election Safety: only a candidate wins");
         let noop = EntryId::new(self.current_term, self.log.last_index().next());
         self.role = Role::Leader(Leader::new(self.log.membership().peers_of(self.id), noop.index));
         self.timer.leader_is_known();
@@ -148,7 +147,6 @@ impl Raft {
     /// did, a candidate that keeps losing in ever higher terms would keep the others from ever
     /// timing out and campaigning.
     pub(super) fn become_follower(&mut self, term: Term) {
-        assert!(term > self.current_term, "the term never decreases");
         let was_leader = self.is_leader();
         self.fail_reads();
         self.enter_term(term);

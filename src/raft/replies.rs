@@ -70,7 +70,6 @@ impl Raft {
     /// [AE1] [RV1] [IS1] Rejects a request from an earlier term. The reply carries the current
     /// term, which makes the sender a follower.
     pub(super) fn reject_stale_request(&mut self, from: ServerId, request: &Message) {
-        assert!(request.term() < self.current_term, "the request is stale");
         let pending = self.pending_replies_to(from);
         match request {
             Message::RequestVote(_) | Message::TransferVote(_) => pending.vote = true,

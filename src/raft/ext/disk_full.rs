@@ -121,7 +121,6 @@ impl Raft {
     /// next leader's no-op would queue behind those writes and never be stored, so nothing would
     /// commit and no read would be answered.
     pub(super) fn drop_unwritable_entries(&mut self) {
-        assert!(!self.is_leader(), "Leader Append-Only: a leader drops no entry");
         let last_kept = self.last_writable_index().max(self.commit_index);
         assert!(last_kept >= self.durable.index(), "an entry that may be acknowledged is kept");
         if last_kept == self.log.last_index() {

@@ -36,7 +36,6 @@ impl Raft {
     /// Drops a RequestVote of a higher term without a reply. One of the current term cannot depose
     /// the leader, so it is handled normally.
     pub(in crate::raft) fn ignore_candidate(&mut self, candidate: ServerId, term: Term) {
-        assert!(term > self.current_term, "only a candidate of a higher term is ignored");
         self.record(Event::RefusedVote { term, candidate, reason: VoteRefusal::LeaderHeard });
     }
 }

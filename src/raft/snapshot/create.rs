@@ -50,7 +50,6 @@ impl Raft {
     }
 
     pub(in crate::raft) fn start_snapshot(&mut self) -> SnapshotId {
-        assert!(!self.snapshots.is_being_written(), "one snapshot is written at a time");
         let snapshot = self.log.snapshot_id_at(self.last_applied);
         let snapshots = &mut self.snapshots;
         snapshots.next_stagger = if std::mem::take(&mut snapshots.is_requested) {

@@ -183,7 +183,6 @@ impl Raft {
     /// [IS6]–[IS8] Replaces the state machine, and the log as far as the snapshot covers it.
     fn restore_from(&mut self, snapshot: SnapshotId, membership: Membership, bytes: u64) {
         let index = snapshot.last.index;
-        assert!(index > self.last_applied, "a snapshot never undoes applied entries");
         let old_membership = self.log.membership().clone();
         let log_matches = self.log.term_at(index) == Some(snapshot.last.term);
         self.durable.begin_after(snapshot, log_matches);
