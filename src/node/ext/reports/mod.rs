@@ -32,7 +32,7 @@ pub fn collect_problems(node: &Node) -> Vec<Problem> {
 pub fn memory_pools(node: &Node, server: memory::ServerBytes) -> Vec<memory::PoolReport> {
     let (memory, gauge) = (&node.memory, &node.memory.gauge);
     let store_bytes = server.store_bytes.min(gauge.plan.bytes(Pool::Store));
-    let [once_bytes, tombstone_bytes] = memory.state_bytes(&node.state_machine);
+    let state = memory.state_bytes(&node.state_machine);
     memory.report(|pool| match pool {
         Pool::Store => store_bytes,
         Pool::Reserve => server.store_bytes - store_bytes,
@@ -48,8 +48,8 @@ pub fn memory_pools(node: &Node, server: memory::ServerBytes) -> Vec<memory::Poo
         Pool::Tracking => node.tracking.update(|table| table.bytes()) as u64,
         Pool::Subscribers => node.pubsub.undelivered_bytes.load(Relaxed) as u64,
         Pool::Monitors => node.monitor.bytes() as u64,
-        Pool::Once => once_bytes,
-        Pool::Tombstones => tombstone_bytes,
+        Pool::Once => state.once_bytes,
+        Pool::Tombstones => state.tombstone_bytes,
         Pool::CompiledScripts => node.scripts.compiled_bytes.load(Relaxed),
         Pool::Snapshots => gauge.snapshots.grown_bytes(gauge),
     })

@@ -178,7 +178,14 @@ pub struct Memory {
     enforcer: LazyThread,
     snapshot_urgency: Urgency,
     /// The last result of [`state_bytes`](Self::state_bytes).
-    state_bytes: Mutex<[u64; 2]>,
+    state_bytes: Mutex<StateBytes>,
+}
+
+/// The pools that are counted under the state machine's mutex.
+#[derive(Clone, Copy, Default)]
+pub struct StateBytes {
+    pub once_bytes: u64,
+    pub tombstone_bytes: u64,
 }
 
 /// The pools that are counted under the server mutex.
@@ -220,11 +227,13 @@ impl Memory {
         self.budget.limit_bytes / clients.count().max(1)
     }
 
-    /// The memory of ONCE and then of the tombstones. While the applier is busy, these are the
-    /// numbers from the last call.
-    pub fn state_bytes(&self, machine: &Mutex<StateMachine>) -> [u64; 2] {
+    /// While the applier is busy, this returns the numbers from the last call.
+    pub fn state_bytes(&self, machine: &Mutex<StateMachine>) -> StateBytes {
         if let Some(it) = machine.try_lock_for(STATE_WAIT_MAX) {
-            *self.state_bytes.lock() = [it.once_memory_bytes(), it.tombstone_memory_bytes()];
+            *self.state_bytes.lock() = StateBytes {
+                once_bytes: it.once_memory_bytes(),
+                tombstone_bytes: it.tombstone_memory_bytes(),
+            };
         }
         *self.state_bytes.lock()
     }
