@@ -23,7 +23,7 @@ const KEY_COPIES: usize = 3;
 const NOTIFICATION_BYTES: usize = 400;
 
 /// The key table copies this many rows together. A row holds a limited part of its key and value.
-const LEAF_ROWS: usize = 16;
+const ROWS_PER_GROUP: usize = 16;
 const ROW_BYTES: usize = 40;
 const ROW_CONTENT_BYTES_MAX: usize = 600;
 
@@ -64,7 +64,7 @@ struct Totals {
 
 #[derive(Clone, Copy)]
 struct Uncopied {
-    leaf_bytes: usize,
+    group_bytes: usize,
     row_bytes: usize,
     index_bytes: usize,
 }
@@ -169,8 +169,8 @@ impl Footprint {
             _ => 0,
         };
         let table = self.tables.entry(database).or_insert_with(|| Uncopied::of(store));
-        let leaf_bytes = if old_value.is_some() { table.leaf_bytes } else { 0 };
-        let copied_bytes = take(&mut table.row_bytes, leaf_bytes)
+        let group_bytes = if old_value.is_some() { table.group_bytes } else { 0 };
+        let copied_bytes = take(&mut table.row_bytes, group_bytes)
             + take(&mut table.index_bytes, INDEX_PATH_BYTES)
             + take(&mut uncopied_bytes, 2 * NODE_BYTES);
         let written = Written {
@@ -243,7 +243,7 @@ impl Uncopied {
         let content_bytes = (store.bytes() / keys.max(1) as u64).min(ROW_CONTENT_BYTES_MAX as u64);
         let row_bytes = ROW_BYTES + content_bytes as usize;
         Uncopied {
-            leaf_bytes: LEAF_ROWS * row_bytes,
+            group_bytes: ROWS_PER_GROUP * row_bytes,
             row_bytes: keys.saturating_mul(row_bytes),
             index_bytes: keys.saturating_mul(INDEX_BYTES_PER_KEY),
         }
