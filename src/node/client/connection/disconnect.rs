@@ -20,6 +20,7 @@ const COUNTED_CHUNKS_MAX: usize = 16;
 #[derive(Default)]
 pub struct Disconnect {
     pub is_client_gone: bool,
+    /// A read of the socket has failed. The second failure ends the connection.
     pub has_read_failed: bool,
     /// The last submitted write that takes a job or a lock.
     pub(super) last_taking_slot: Option<Slot>,

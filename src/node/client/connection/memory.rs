@@ -50,7 +50,7 @@ const SENDING_BYTES_MIN: usize = 64 * 1024;
 
 /// Once a connection has stalled for this long, all that it holds is slow memory, as defined by the
 /// [memory service](crate::node::services::memory).
-const PAUSE_MIN: Duration = Duration::from_millis(200);
+const LONG_STALL: Duration = Duration::from_millis(200);
 
 /// A connection's state with regard to memory.
 pub struct MemoryUse {
@@ -83,8 +83,8 @@ pub struct MemoryUse {
     pub received_bytes: usize,
     /// When the connection was first seen waiting for its client, since it last made progress.
     stalled_since: Option<Instant>,
-    /// The connection has stalled for [`PAUSE_MIN`]. This is unrelated to `paused`.
-    has_client_paused: bool,
+    /// The connection has stalled for [`LONG_STALL`].
+    has_stalled_long: bool,
     /// The socket has been full, and the output has not been empty since.
     is_client_behind: bool,
     /// Bytes received while `is_client_behind`.
@@ -111,7 +111,7 @@ impl MemoryUse {
             transferred_bytes: 0,
             received_bytes: 0,
             stalled_since: None,
-            has_client_paused: false,
+            has_stalled_long: false,
             is_client_behind: false,
             received_behind_bytes: 0,
             is_held_back: false,
@@ -405,7 +405,7 @@ impl Connection {
         if self.replies.unsent_bytes() == 0 {
             (self.memory.is_client_behind, self.memory.received_behind_bytes) = (false, 0);
         }
-        self.memory.has_client_paused &= self.memory.transferred_bytes < PROGRESS_BYTES_MAX;
+        self.memory.has_stalled_long &= self.memory.transferred_bytes < PROGRESS_BYTES_MAX;
         self.memory.account.wait_for_client(
             self.slow_bytes(),
             self.unsent_bytes(),
@@ -422,7 +422,7 @@ impl Connection {
     /// borrowed.
     fn slow_bytes(&self) -> usize {
         let (budget, output) = (self.replies.budget(), &self.replies.output);
-        if self.memory.has_client_paused && budget.lends_freely() {
+        if self.memory.has_stalled_long && budget.lends_freely() {
             self.total_bytes()
         } else if self.memory.is_client_behind {
             // A client that is still sending may need the overdraft before it reads. If its replies
@@ -508,7 +508,7 @@ impl Connection {
             (has_unread_replies || waits_for_input) && !self.memory.read_ahead.needs_memory;
         let memory = &mut self.memory;
         if bytes <= ALLOWANCE_BYTES + SCARCE_READ_BYTES || !waits_for_client {
-            (memory.stalled_since, memory.has_client_paused) = (None, false);
+            (memory.stalled_since, memory.has_stalled_long) = (None, false);
             return None;
         }
         let has_progressed = memory.transferred_bytes >= PROGRESS_BYTES_MAX.min(bytes / 16);
@@ -517,7 +517,7 @@ impl Connection {
         }
         let duration = now.saturating_duration_since(memory.stalled_since?);
         let (is_waiting, has_overdraft) = (memory.is_waiting(), memory.account.has_overdraft());
-        memory.has_client_paused = duration >= PAUSE_MIN;
+        memory.has_stalled_long = duration >= LONG_STALL;
         let budget = self.replies.budget();
         // Counting takes time, and the result matters only beyond the limit.
         let is_exceeded = budget.counted_bytes() > budget.limit_bytes;
