@@ -35,6 +35,9 @@ const RESENDING_LIBRARIES: [&str; 2] = ["ioredis", "Lettuce"];
 /// This library keeps the commands only until its set-up has succeeded.
 const QUEUEING_LIBRARY: &str = "node-redis";
 
+/// Before version 5.8, ioredis gives no name, but it spells its login like this.
+const OLD_IOREDIS_LOGIN: &[u8] = b"auth";
+
 /// The sections of INFO that have the field `loading`.
 const LOADING_SECTIONS: [&str; 4] = ["persistence", "default", "all", "everything"];
 
@@ -58,6 +61,7 @@ pub struct EarlySession {
     /// From `[auth] password_file`. All other passwords are in the state that is being loaded.
     password: Option<Digest>,
     is_sentinel_port: bool,
+    may_be_old_ioredis: bool,
 }
 
 impl EarlySession {
@@ -66,7 +70,7 @@ impl EarlySession {
         let mut session = Session::new(0, String::new(), Limits::default(), scripts);
         session.set_cluster_version(ClusterVersion::LATEST);
         session.set_default_rights(None); // otherwise it would accept any password
-        EarlySession { session, password, is_sentinel_port }
+        EarlySession { session, password, is_sentinel_port, may_be_old_ioredis: false }
     }
 
     /// Appends the replies to all complete requests to `output`. `loading` is the error.
@@ -103,9 +107,12 @@ impl EarlySession {
         let is_any_of = |names: &[&str]| words.first().is_some_and(|it| is_one_of(it, names));
         let uses = |library: &str| self.session.uses_library(library.as_bytes());
         let is_redis_client = self.session.is_redis_client();
-        let refusal = match RESENDING_LIBRARIES.into_iter().any(uses) {
-            true => Outcome::Stalled,
-            false => Outcome::Refused,
+        let refusal = if RESENDING_LIBRARIES.into_iter().any(uses) {
+            Outcome::Stalled
+        } else if self.may_be_old_ioredis {
+            Outcome::Ended // another library would time out if it were stalled
+        } else {
+            Outcome::Refused
         };
         match step {
             // After an error, Predis and redis-rb would not ask the next sentinel.
@@ -116,6 +123,7 @@ impl EarlySession {
             _ if self.is_sentinel_port || !is_any_of(&SET_UP_COMMANDS) => Err(refusal),
             Step::Execute(ClientRequest::Authenticate { user, password }) => {
                 if *user == *DEFAULT_USER && self.is_configured(password.as_bytes()) {
+                    self.may_be_old_ioredis = is_redis_client && *words[0] == *OLD_IOREDIS_LOGIN;
                     Ok(self.session.complete_login(Some(Rights::initial())).0)
                 } else if is_redis_client && self.session.has_partial_request() {
                     Err(Outcome::Stalled)
@@ -187,6 +195,7 @@ mod tests {
             (resp("GET a; PING"), "-LOADING -LOADING ", Refused),
             (resp("auth secret; select 1; client setinfo lib-name x"), "+OK +OK +OK ", Answered),
             (resp("AUTH default secret; SET a 1; SELECT 2"), "+OK -LOADING +OK ", Refused),
+            (resp("auth secret; select 1; set a 1"), "+OK +OK ", Ended),
             (resp("CLIENT TRACKING ON; CLIENT ID"), "+OK -LOADING ", Refused),
             (resp("INFO replication; INFO persistence server"), "-LOADING -LOADING ", Refused),
             (resp("MULTI; SELECT 1; EXEC"), "-LOADING -LOADING -LOADING ", Refused),

@@ -19,6 +19,8 @@ CLIENTS = [
     *(["node", PROGRAMS / "slow_start.js", name] for name in ("ioredis-5", "ioredis", "redis")),
     *([PYTHON, PROGRAMS / "slow_start.py", protocol] for protocol in "23"),
 ]
+# Without a login, nothing tells this version from a client that expects LOADING.
+CLIENTS_WITH_PASSWORD = [*CLIENTS, ["node", PROGRAMS / "slow_start.js", "ioredis-4"]]
 
 
 def is_loading(port):
@@ -34,7 +36,7 @@ class SlowStart(unittest.TestCase):
         self.assertTrue(harness.wait_for(lambda: is_loading(port), 30))
         environment = {**os.environ, "NODE_PATH": TARGET / "clients/node/node_modules"}
         clients = []
-        for program in CLIENTS:
+        for program in CLIENTS_WITH_PASSWORD if password else CLIENTS:
             command = [*program, server, str(port), *password]
             client = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True)
             clients.append(self.enterContext(client))
