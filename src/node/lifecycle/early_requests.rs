@@ -35,8 +35,8 @@ const RESENDING_LIBRARIES: [&str; 2] = ["ioredis", "Lettuce"];
 /// This library keeps the commands only until its set-up has succeeded.
 const QUEUEING_LIBRARY: &str = "node-redis";
 
-/// Before version 5.8, ioredis gives no name, but it spells its login like this.
-const OLD_IOREDIS_LOGIN: &[u8] = b"auth";
+/// Before version 5.8, ioredis gives no name, but it spells its set-up in lower case.
+const OLD_IOREDIS_SET_UP: [&[u8]; 3] = [b"auth", b"select", b"client"];
 
 /// The sections of INFO that have the field `loading`.
 const LOADING_SECTIONS: [&str; 4] = ["persistence", "default", "all", "everything"];
@@ -61,7 +61,7 @@ pub struct EarlySession {
     /// From `[auth] password_file`. All other passwords are in the state that is being loaded.
     password: Option<Digest>,
     is_sentinel_port: bool,
-    may_be_old_ioredis: bool,
+    has_set_up_like_old_ioredis: bool,
 }
 
 impl EarlySession {
@@ -70,7 +70,7 @@ impl EarlySession {
         let mut session = Session::new(0, String::new(), Limits::default(), scripts);
         session.set_cluster_version(ClusterVersion::LATEST);
         session.set_default_rights(None); // otherwise it would accept any password
-        EarlySession { session, password, is_sentinel_port, may_be_old_ioredis: false }
+        EarlySession { session, password, is_sentinel_port, has_set_up_like_old_ioredis: false }
     }
 
     /// Appends the replies to all complete requests to `output`. `loading` is the error.
@@ -80,8 +80,11 @@ impl EarlySession {
         while worst < Outcome::Stalled
             && let Some(request) = self.session.next_request(|it| words = it.to_vec())
         {
-            let outcome = match self.reply(request.step, &std::mem::take(&mut words)) {
+            let words = std::mem::take(&mut words);
+            let outcome = match self.reply(request.step, &words) {
                 Ok(reply) => {
+                    self.has_set_up_like_old_ioredis |=
+                        words.first().is_some_and(|it| OLD_IOREDIS_SET_UP.contains(&&it[..]));
                     // A login may have changed the protocol since the request was parsed.
                     if request.protocol != Protocol::Silence {
                         self.session.last_protocol().encode_into(&reply, output);
@@ -109,7 +112,7 @@ impl EarlySession {
         let is_redis_client = self.session.is_redis_client();
         let refusal = if RESENDING_LIBRARIES.into_iter().any(uses) {
             Outcome::Stalled
-        } else if self.may_be_old_ioredis {
+        } else if self.may_be_old_ioredis() {
             Outcome::Ended // another library would time out if it were stalled
         } else {
             Outcome::Refused
@@ -123,7 +126,6 @@ impl EarlySession {
             _ if self.is_sentinel_port || !is_any_of(&SET_UP_COMMANDS) => Err(refusal),
             Step::Execute(ClientRequest::Authenticate { user, password }) => {
                 if *user == *DEFAULT_USER && self.is_configured(password.as_bytes()) {
-                    self.may_be_old_ioredis = is_redis_client && *words[0] == *OLD_IOREDIS_LOGIN;
                     Ok(self.session.complete_login(Some(Rights::initial())).0)
                 } else if is_redis_client && self.session.has_partial_request() {
                     Err(Outcome::Stalled)
@@ -135,6 +137,12 @@ impl EarlySession {
             }
             step => self.set_up_reply(step).ok_or(refusal),
         }
+    }
+
+    fn may_be_old_ioredis(&self) -> bool {
+        self.has_set_up_like_old_ioredis
+            && self.session.is_redis_client()
+            && self.session.report().library_name.is_empty()
     }
 
     fn is_configured(&self, password: &[u8]) -> bool {
@@ -196,6 +204,8 @@ mod tests {
             (resp("auth secret; select 1; client setinfo lib-name x"), "+OK +OK +OK ", Answered),
             (resp("AUTH default secret; SET a 1; SELECT 2"), "+OK -LOADING +OK ", Refused),
             (resp("auth secret; select 1; set a 1"), "+OK +OK ", Ended),
+            (resp("select 1; subscribe news"), "+OK ", Ended),
+            (resp("client setinfo lib-name go-redis; get a"), "+OK -LOADING ", Refused),
             (resp("CLIENT TRACKING ON; CLIENT ID"), "+OK -LOADING ", Refused),
             (resp("INFO replication; INFO persistence server"), "-LOADING -LOADING ", Refused),
             (resp("MULTI; SELECT 1; EXEC"), "-LOADING -LOADING -LOADING ", Refused),

@@ -15,12 +15,11 @@ import harness
 
 PASSWORD = "a-long-enough-password"
 PYTHON = TARGET / "clients/redis-py-8.1.0/bin/python"
+NODE_PACKAGES = ["ioredis-4", "ioredis-5", "ioredis", "redis"]
 CLIENTS = [
-    *(["node", PROGRAMS / "slow_start.js", name] for name in ("ioredis-5", "ioredis", "redis")),
+    *(["node", PROGRAMS / "slow_start.js", name] for name in NODE_PACKAGES),
     *([PYTHON, PROGRAMS / "slow_start.py", protocol] for protocol in "23"),
 ]
-# Without a login, nothing tells this version from a client that expects LOADING.
-CLIENTS_WITH_PASSWORD = [*CLIENTS, ["node", PROGRAMS / "slow_start.js", "ioredis-4"]]
 
 
 def is_loading(port):
@@ -36,7 +35,7 @@ class SlowStart(unittest.TestCase):
         self.assertTrue(harness.wait_for(lambda: is_loading(port), 30))
         environment = {**os.environ, "NODE_PATH": TARGET / "clients/node/node_modules"}
         clients = []
-        for program in CLIENTS_WITH_PASSWORD if password else CLIENTS:
+        for program in CLIENTS:
             command = [*program, server, str(port), *password]
             client = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True)
             clients.append(self.enterContext(client))
