@@ -117,6 +117,18 @@ def a_batch_that_takes_something(session):
     return seen
 
 
+def short_batches_after_an_unread_reply(session):
+    count_a_hit = [("MULTI",), ("SET", "hits", 0, "NX", "EX", 100), ("INCR", "hits"), ("EXEC",)]
+    for _ in range(30):
+        client = session.connect()
+        client.send([("PING",)])
+        client.socket.recv(1, socket.MSG_PEEK)
+        client.send(count_a_hit)
+        session.close(client)
+    servers.wait_for(lambda: session.admin.call("GET", "hits")[1] == b"30", 5)
+    return session.admin.call("GET", "hits")
+
+
 def messages_since_subscribe(subscriber, publisher, channel):
     assert subscriber.read()[1][0][1] == b"subscribe"
     publisher.call("PUBLISH", channel, "end")
@@ -187,6 +199,7 @@ def an_element_that_is_deleted_at_once(session):
 PROGRAMS = [
     batches_that_are_sent_and_closed,
     a_batch_that_takes_something,
+    short_batches_after_an_unread_reply,
     messages_right_after_subscribe,
     a_read_right_after_subscribe,
     a_push_and_a_pop_beside_a_blocked_client,
