@@ -127,14 +127,15 @@ class Quick(Exercise):
     def test_the_python_skeleton_lacks_only_raft(self):
         self.check_skeleton("python")
 
-    def test_the_go_skeleton_has_the_installed_version_and_warns_of_an_old_one(self):
+    def test_the_go_skeleton_has_go_1_22_or_warns_of_an_older_one(self):
         go = self.directory / "go"
-        for installed, written in [("go1.25rc1", "1.25"), ("go1.19.8", "1.19"), ("", "1.22")]:
+        for installed, written in [("go1.25rc1", "1.22"), ("go1.19.8", "1.19"), ("", "1.22")]:
+            name = installed or "none"
             go.write_text(f"#!/bin/sh\necho {installed}\n")
             go.chmod(0o755)
             with mock.patch.dict(os.environ, PATH=str(self.directory)):
-                warning = self.lab(0, "exercise", "scratch", written, "--language", "go").stderr
-            self.assertIn(f"go {written}\n", (self.directory / written / "go.mod").read_text())
+                warning = self.lab(0, "exercise", "scratch", name, "--language", "go").stderr
+            self.assertIn(f"go {written}\n", (self.directory / name / "go.mod").read_text())
             self.assertEqual("loop variable" in warning, written == "1.19", warning)
 
     def test_figure_8_and_a_vote_before_fsync_are_caught(self):

@@ -33,7 +33,10 @@ fn installed_go_minor() -> Option<u32> {
 /// Writes the exercise to the new or empty `directory`. Returns a warning for the student, if any.
 pub fn write(language: Language, directory: &Path) -> Result<Option<&'static str>, CourseError> {
     let go_minor = matches!(language, Language::Go).then(installed_go_minor).flatten();
-    let go_minor = go_minor.unwrap_or(GO_MINOR_WITH_OWN_LOOP_VARIABLES);
+    // No higher than needed, because Go refuses a module that names a later version than its own.
+    let go_minor = go_minor
+        .filter(|&minor| minor < GO_MINOR_WITH_OWN_LOOP_VARIABLES)
+        .unwrap_or(GO_MINOR_WITH_OWN_LOOP_VARIABLES);
     let go_module = format!("module server\n\ngo 1.{go_minor}\n");
     let mut texts =
         vec![("EXERCISE.md", include_str!("EXERCISE.md")), (".gitignore", "/data\n/target\n")];
