@@ -64,9 +64,11 @@ impl Borrowing {
     ) -> usize {
         let (share_bytes, used_bytes) = (memory.share(Pool::Clients), memory.client_bytes);
         // After a large peak, a recall can remain unmet although the connections hold little,
-        // because their remaining replies keep the pages of the freed replies resident.
+        // because their remaining replies keep the pages of the freed replies resident. Only an
+        // entry's share is worth evicting them for. A large request recalls more as a margin, which
+        // it no longer needs once the connections are within their share.
         let pins_pages = self.peak_bytes > share_bytes.saturating_mul(PINNING_PEAK_FACTOR)
-            && memory.free_bytes() < self.recalled_bytes
+            && memory.free_bytes() < self.recalled_bytes.min(memory.share(Pool::Entry))
             && memory.unread_bytes > share_bytes / PINNING_UNREAD_DIVISOR;
         // The borrowing is over, and with it the recall.
         if used_bytes <= share_bytes && !pins_pages {

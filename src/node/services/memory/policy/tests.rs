@@ -144,6 +144,7 @@ fn slow_clients_keep_what_is_spare_and_give_back_what_is_recalled() {
         ("an eviction frees no page", &[[222, 150, 0], [222, 140, 0]], 0, 147),
         ("a few survivors keep the pages", &[[200, 150, 0], [180, 30, 0]], 64, 19),
         ("the pages have been freed", &[[200, 150, 0], [100, 30, 0]], 64, 149),
+        ("only a large request's margin is lacking", &[[200, 150, 0], [150, 30, 0]], 192, 99),
         ("nobody is left to evict", &[[200, 150, 0], [200, 1, 0]], 64, 32),
         ("a full store takes no share away", &[[230, 40, 0], [220, 30, 0]], 64, 32),
     ] {
