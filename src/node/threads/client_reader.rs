@@ -74,8 +74,13 @@ fn spawn(
 
 fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups, buffer: Vec<u8>) {
     let (mut received, mut requests) = (Vec::new(), Vec::new());
-    let mut input =
-        Input { buffer, timeout: None, is_checking: false, read_ahead_at: Instant::now() };
+    let mut input = Input {
+        buffer,
+        timeout: None,
+        is_checking: false,
+        has_read_much: false,
+        read_ahead_at: Instant::now(),
+    };
     loop {
         let now = Instant::now();
         let (next, report) =
@@ -113,6 +118,8 @@ struct Input {
     timeout: Option<Duration>,
     /// See [`REFUSAL_CHECK_INTERVAL`].
     is_checking: bool,
+    /// A read has filled the whole buffer since the connection was last idle.
+    has_read_much: bool,
     /// When the connection last had input to read ahead, or no reason to look for any.
     read_ahead_at: Instant,
 }
@@ -166,6 +173,7 @@ impl Input {
             Ok(0) => client.end_of_input(),
             Ok(bytes) => {
                 received.extend_from_slice(&self.buffer[..bytes]);
+                self.has_read_much |= bytes == READ_BYTES;
                 if bytes == self.buffer.len() {
                     self.buffer.resize(READ_BYTES, 0);
                 }
@@ -173,6 +181,11 @@ impl Input {
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                 self.is_checking = false;
+                // Only this thread can return the pages of the requests that it has parsed. Without
+                // fast paths, so many threads can be idle that their pages would take all memory.
+                if std::mem::take(&mut self.has_read_much) && !node.config.tuning.fast_paths {
+                    mimalloc::collect(true);
+                }
                 if deadline.is_some_and(|deadline| until(deadline).is_zero()) {
                     client.with_connection(Connection::read_timed_out);
                 }

@@ -71,6 +71,8 @@ fn busy_writers_leave_little_in_the_kernel() {
     };
     let mut writers = Vec::from_iter((0..40).map(|_| Connection::open(&address)));
     writers.iter_mut().for_each(write); // a buffer grows while the server keeps up
+    let is_compact = || servers.info(1, "used_memory_rss") < servers.cap_bytes * 3 / 4;
+    servers.wait_for("the idle threads have returned their pages", || is_compact().then_some(()));
     thread::scope(|scope| {
         let threads = Vec::from_iter(writers.iter_mut().map(|it| scope.spawn(|| write(it))));
         servers.wait_for("the pipelines are answered", || {
