@@ -51,7 +51,7 @@ fn two_seeds_in_three_have_only_the_latest_binary() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_runs_about_strings_use_the_features_of_the_latest_version() {
     let mut seen = BTreeSet::new();
-    for seed in seeds_about(Emphasis::Strings).take(10) {
+    for seed in seeds_about(Emphasis::Strings).take(16) {
         let mut world = world_of(seed);
         while world.stats.steps < 4_000 {
             assert_eq!(world.step(), Ok(()), "seed {seed}");

@@ -53,12 +53,12 @@ fn damaged_servers_rejoin_only_if_the_others_are_a_majority() {
     }
 }
 
-/// The only voter commits a new user in the first run and a SET in the second. It first applies
-/// that entry while it restarts.
+/// The only voter commits a new user in the first run and several writes in the second. It first
+/// applies those entries while it restarts.
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_checkers_see_entries_that_only_a_restart_applies() {
-    for seed in [bootstrap_seed(393), 1200] {
+    for seed in [bootstrap_seed(393), 1850] {
         let mut world = World::of(Scenario::draw(seed, None, Kinds::ALL), Trace::off());
         let options = Options { steps: 10_000, ..Options::default() };
         assert_eq!(run_to_end(&mut world, &options), Ok(()), "seed {seed}");
