@@ -149,7 +149,7 @@ impl Durable {
     }
 
     /// Panics if the fields contradict each other, or the term and the log in memory.
-    pub(super) fn check_fields(&self, current_term: Term, last_index: Index) {
+    pub(crate) fn check_fields(&self, current_term: Term, last_index: Index) {
         let mut written_term = self.hard_state.current_term;
         if let Some(write) = &self.in_flight {
             assert_eq!(write.ticket, self.last_ticket, "only the latest write is in flight");

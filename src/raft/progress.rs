@@ -255,8 +255,8 @@ impl Progress {
         self.round_sent = self.round_echoed;
     }
 
-    /// Panics if the fields contradict each other.
-    pub(super) fn check_fields(&self) {
+    /// Panics if the window contradicts the other fields. Only the simulator and the tests call it.
+    pub(crate) fn check_fields(&self) {
         let mut last_sent = self.match_index;
         for &(last, _) in &self.in_flight {
             assert!(last > last_sent, "the entries in flight follow match_index, in log order");
@@ -268,11 +268,5 @@ impl Progress {
         }
         let bytes: usize = self.in_flight.iter().map(|(_, bytes)| bytes).sum();
         assert_eq!(bytes, self.in_flight_bytes, "the window counts exactly what is in flight");
-        if let Mode::Snapshot(transfer) = &self.mode {
-            let last = transfer.snapshot.last.index;
-            assert!(last > self.match_index, "a snapshot sent is beyond match_index");
-            assert_eq!(last.next(), self.next_index, "next_index follows the snapshot being sent");
-            transfer.check_fields();
-        }
     }
 }

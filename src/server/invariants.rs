@@ -1,9 +1,10 @@
 //! The invariants that join a server's core, its gateway and its extensions.
 //!
 //! They hold whenever an input has returned. The simulator checks them at every tick, and the tests
-//! after every step. The core checks its own (`raft/inspect/invariants.rs`).
+//! after every step. The core checks its main invariants itself (`raft/inspect/invariants.rs`).
 
 use super::Server;
+use crate::raft::progress::{Mode, Progress, SnapshotTransfer};
 
 impl Server {
     /// Panics if this server's state violates an invariant. It visits every pending request.
@@ -22,8 +23,28 @@ impl Server {
             self.cluster.version() <= self.required_version(),
             "peers must support the cluster version that is in force"
         );
-        self.raft.check_fields();
+        self.check_core_fields();
         self.gateway.check_invariants();
         self.large_writes.check_invariants(&self.raft);
     }
+
+    /// The core does not check these itself, because that would visit every message in flight.
+    fn check_core_fields(&self) {
+        let raft = &self.raft;
+        raft.durable().check_fields(raft.current_term(), raft.log().last_index());
+        for progress in raft.match_indexes().filter_map(|(server, _)| raft.progress(server)) {
+            progress.check_fields();
+            if let Mode::Snapshot(transfer) = &progress.mode {
+                check_transfer(transfer, progress);
+            }
+        }
+    }
+}
+
+fn check_transfer(transfer: &SnapshotTransfer, progress: &Progress) {
+    let last = transfer.snapshot.last.index;
+    assert!(last > progress.match_index, "a snapshot sent is beyond match_index");
+    assert_eq!(last.next(), progress.next_index, "next_index follows the snapshot being sent");
+    assert!(transfer.stored_bytes <= transfer.sent_bytes, "stored bytes are not sent again");
+    assert!(transfer.sent_bytes <= transfer.total_bytes, "a chunk lies within its snapshot");
 }

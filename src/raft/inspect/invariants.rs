@@ -2,9 +2,8 @@
 //!
 //! The checks also run in release builds. They cost a few comparisons and one pass over the peers,
 //! and a server that has violated one must stop before it spreads the damage. The simulator adds
-//! the slower `check_fields`, and the properties that involve several servers (Figure 3).
+//! `check_fields` of `Progress` and `Durable`, and the properties of several servers (Figure 3).
 
-use crate::raft::progress::Progress;
 use crate::raft::types::{HardState, Index, Term};
 use crate::raft::{Leader, Raft, Role};
 
@@ -32,15 +31,6 @@ impl Raft {
             last_applied: self.last_applied,
             as_leader: self.is_leader().then(|| (self.current_term, self.log.last_index())),
         };
-    }
-
-    /// Checks how the fields of `Durable`, `Progress` and `SnapshotTransfer` relate. It visits
-    /// every message in flight, so a real server does not call it.
-    pub(crate) fn check_fields(&self) {
-        self.durable.check_fields(self.current_term, self.log.last_index());
-        if let Role::Leader(leader) = &self.role {
-            leader.progress.values().for_each(Progress::check_fields);
-        }
     }
 
     fn check_monotonicity(&self) {

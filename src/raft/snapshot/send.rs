@@ -20,6 +20,8 @@ use crate::raft::types::{Bytes, ServerId, SnapshotId};
 use crate::raft::{Raft, Role};
 
 /// The progress of a snapshot that is being sent to a follower.
+///
+/// The simulator checks that `stored_bytes <= sent_bytes <= total_bytes`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SnapshotTransfer {
     /// The snapshot being sent.
@@ -75,12 +77,6 @@ impl SnapshotTransfer {
     pub fn rewind(&mut self) {
         self.sent_bytes = self.stored_bytes;
         self.ask = true;
-    }
-
-    /// Panics if the fields contradict each other.
-    pub(in crate::raft) fn check_fields(&self) {
-        assert!(self.stored_bytes <= self.sent_bytes, "what the follower has is not sent again");
-        assert!(self.sent_bytes <= self.total_bytes, "a chunk lies within its snapshot");
     }
 }
 
