@@ -78,10 +78,8 @@ impl<'a> Dataset<'a> {
     /// Deletes what a round has created, and rebuilds the values that are `changed` or missing.
     pub fn repair(&mut self, changed: &[&str]) {
         let (servers, leader) = (self.servers, self.servers.leader());
-        let created = servers.call(leader, &format!("KEYS {NEW}*"));
-        let created = created.items().iter().map(|key| key.bytes().to_vec());
         self.write(&[
-            request_with("DEL nothing", created),
+            self.deletion_of_new_keys(leader),
             request_with("SCRIPT LOAD", [SCRIPT.into()]),
             request("SELECT 1"),
             request("FLUSHDB"),
@@ -125,7 +123,13 @@ impl<'a> Dataset<'a> {
         self.write(&[request_with("SET probe", [vec![b'p'; 4096]]), request("DEL probe")]);
     }
 
-    /// Repeats the requests until all are done, and deletes filler if they do not fit.
+    fn deletion_of_new_keys(&self, leader: usize) -> Request {
+        let keys = self.servers.call(leader, &format!("KEYS {NEW}*"));
+        request_with("DEL nothing", keys.items().iter().map(|key| key.bytes().to_vec()))
+    }
+
+    /// Repeats the requests until all are done, and deletes filler if they do not fit. It then also
+    /// deletes new keys, because clients that do not read go on creating them after their round.
     fn write(&mut self, requests: &[Request]) {
         let servers = self.servers;
         let mut last_error = String::new();
@@ -141,6 +145,7 @@ impl<'a> Dataset<'a> {
                 let keys = (kept..self.fillers).map(|number| format!(" filler:{number}"));
                 servers.call(leader, &format!("DEL nothing{}", String::from_iter(keys)));
                 self.fillers = kept;
+                servers.pipeline(leader, vec![self.deletion_of_new_keys(leader)]);
             }
             if error != last_error {
                 println!("writing the dataset again after: {error}");
