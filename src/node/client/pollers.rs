@@ -67,7 +67,7 @@ impl Pollers {
         self.running().filter(move |other| !std::ptr::eq(own, &***other))
     }
 
-    fn running(&self) -> impl Iterator<Item = &Arc<PollQueue>> {
+    pub fn running(&self) -> impl Iterator<Item = &Arc<PollQueue>> {
         self.queues.iter().filter(|it| it.thread.is_started())
     }
 

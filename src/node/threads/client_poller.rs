@@ -192,6 +192,7 @@ impl Poller {
             }
             self.run_round(node);
             self.queue.turns.end(turn, node.pollers.besides(&self.queue)); // ext::pubsub
+            node.memory.defragmenter.collect_if_due();
         }
     }
 

@@ -113,6 +113,7 @@ impl LogWriter<'_> {
             if needs_upkeep {
                 upkeep = self.maintain_files()?; // ext::disk
             }
+            self.node.memory.defragmenter.collect_if_due();
             self.wait()?;
         }
     }

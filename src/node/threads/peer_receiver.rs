@@ -48,6 +48,7 @@ pub fn run(node: &Node, link: &Link, inbound: Inbound) -> String {
         Receiver { node, link, inbound, is_recorded: false, part_reported_at: Instant::now() };
     let (mut delayed, mut is_open) = (DelayQueue::new(), true);
     loop {
+        node.memory.defragmenter.collect_if_due();
         let mut timeout = None;
         if !delayed.is_empty() {
             let delay = node.faults.message_delay();

@@ -1,10 +1,11 @@
 //! Copies the store's values out of sparse pages, on the reclaimer's thread, when the
 //! [policy](super::policy::fragmentation) says so.
 
+use std::cell::Cell;
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::thread::Thread;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 use parking_lot::MutexGuard;
@@ -40,22 +41,24 @@ const START_STEP_BYTES: usize = 4 << 20;
 pub struct Defragmenter {
     is_requested: AtomicBool,
     pub applier: OnceLock<Thread>,
-    applier_must_collect: AtomicBool,
+    /// How often the threads have been asked to free their empty pages.
+    collections: AtomicU64,
 }
 
 impl Defragmenter {
-    /// Only the thread that owns an empty page can free it, and the applier owns most pages.
-    fn collect(&self) {
-        self.applier_must_collect.store(true, Relaxed);
-        self.applier.get().into_iter().for_each(Thread::unpark);
-        mimalloc::collect(true);
-    }
-
-    /// Runs on the applier, before it sleeps.
+    /// Frees this thread's empty pages, if it has been asked to since its last call.
+    ///
+    /// Only the thread that owns an empty page can free it. The applier owns most pages. But the
+    /// pollers, the peer receivers, the log writer and the threads for slow reads each keep a few
+    /// MiB, which together can fill a small server. So all of them call this in their loops.
+    #[inline]
     pub fn collect_if_due(&self) {
-        if self.applier_must_collect.load(Relaxed) {
-            self.applier_must_collect.store(false, Relaxed);
-            mimalloc::collect(true);
+        thread_local!(static DONE: Cell<u64> = const { Cell::new(0) });
+        let collections = self.collections.load(Relaxed);
+        if DONE.replace(collections) != collections {
+            // Returning all freed pages to the system can take long, and must delay no heartbeat.
+            let is_applier = self.applier.get().is_some_and(|it| it.id() == thread::current().id());
+            mimalloc::collect(is_applier);
         }
     }
 
@@ -147,7 +150,7 @@ fn wait_for_change(node: &Node, pause: &dyn Fn(Duration)) {
 /// Frees empty pages after every `collect_bytes`. Returns the time spent copying, and whether a
 /// slow read ran meanwhile.
 fn run_pass(node: &Node, collect_bytes: u64, pause: &dyn Fn(Duration)) -> (Duration, bool) {
-    let (memory, gauge) = (&node.memory, &node.memory.gauge);
+    let gauge = &node.memory.gauge;
     // Copies take memory before their old pages are empty. They may use half of the margin.
     let used_bytes_max =
         gauge.used_bytes() + gauge.measure().free_bytes() + gauge.plan.bytes(Pool::Process) / 2;
@@ -167,10 +170,20 @@ fn run_pass(node: &Node, collect_bytes: u64, pause: &dyn Fn(Duration)) -> (Durat
         is_complete |= gauge.used_bytes() > used_bytes_max;
         if is_complete || cursor.work_bytes as u64 >= collect_bytes {
             cursor.work_bytes = 0;
-            memory.defragmenter.collect();
+            collect_everywhere(node);
         }
         pause(if gauge.measure().is_short_for(Pool::Entry) { Duration::ZERO } else { STEP_PAUSE });
     }
     gauge.is_defragmenting.store(false, Relaxed);
     (copying_time, met_slow_read)
+}
+
+/// Asks the threads to free their empty pages, and wakes those that could sleep indefinitely.
+fn collect_everywhere(node: &Node) {
+    let shared = &node.memory.defragmenter;
+    shared.collections.fetch_add(1, Relaxed);
+    shared.applier.get().into_iter().for_each(Thread::unpark);
+    node.pollers.running().for_each(|poller| poller.wake());
+    node.memory.slow_reads.wake_threads();
+    mimalloc::collect(true);
 }

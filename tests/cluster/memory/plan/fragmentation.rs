@@ -1,9 +1,11 @@
 //! Each round stores longer values than the last and deletes most of them. Unless the survivors are
 //! moved, they keep the pages of all rounds resident.
 
+use super::MIB;
 use super::client::{Outcome, Request, request, request_with};
-use super::servers::Servers;
-use crate::support::{Connection, build_library};
+use super::reports::{pools, wait_until_idle};
+use super::servers::{Servers, client_threads};
+use crate::support::{Connection, Driver, build_library};
 
 const DATA_BYTES: usize = 24_000_000;
 const SURVIVOR_INTERVAL: usize = 20;
@@ -42,6 +44,28 @@ fn strings_of_drifting_sizes_fit() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn hash_values_of_drifting_sizes_fit() {
     assert_survives_drift("HSET hash", "HDEL hash", "HGET hash");
+}
+
+/// Other threads free these requests, but the pages belong to the threads that have parsed them.
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_pass_frees_the_empty_pages_of_idle_threads() {
+    const THREADS: usize = 8;
+    let threads = client_threads(THREADS);
+    let sections = Vec::from_iter(threads.as_deref().map(|it| ("tuning", it)));
+    let servers = Servers::start(1, 256, &sections);
+    let uncounted_bytes = || pools(&servers)["process"].used_bytes;
+    let _idle = Driver::Polling.select(&servers.cluster);
+    let mut clients = Vec::from_iter((0..THREADS).map(|_| servers.connect(1)));
+    let bytes_max = uncounted_bytes() + THREADS * 2 * MIB;
+    let set = |step: usize| request_with("SET key", [vec![b'v'; step * step * 100]]);
+    for client in &mut clients {
+        let outcomes = servers.answered(1, client.pipeline((0..64).map(set), 64));
+        assert_eq!(outcomes, vec![Outcome::Done; 64]);
+    }
+    wait_until_idle(&servers);
+    servers.call(1, "MEMORY PURGE");
+    servers.wait_for("the pages are returned", || (uncounted_bytes() < bytes_max).then_some(()));
 }
 
 /// The script's entries are too short to cause a snapshot, so a start applies all of them again.

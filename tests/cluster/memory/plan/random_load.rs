@@ -20,10 +20,10 @@ use super::client::{Background, Outcome};
 use super::dataset::Dataset;
 use super::listeners::Listener;
 use super::round::{self, DRAWS_MAX, Round};
-use super::servers::Servers;
+use super::servers::{Servers, client_threads};
 use super::table::{self, Command};
 use super::{MIB, arguments};
-use crate::support::{Driver, fast_paths};
+use crate::support::Driver;
 
 /// For this many rounds, listeners and clients that do not read stay connected.
 const LINGER_ROUNDS: usize = 4;
@@ -107,13 +107,13 @@ fn run(seed: u64, cap_mib: usize, duration: Duration) {
 
 /// Seeds alternate between one polling thread and four, unless the environment has chosen.
 fn start_servers(seed: u64, cap_mib: usize, redelivery: &str, ends_stuck: bool) -> Servers {
-    let threads = format!("client_threads = {}", [4, 1][seed as usize % 2]);
+    let threads = client_threads([4, 1][seed as usize % 2]);
     let limits = format!("{LONG_DEADLINE}\nend_stuck_pipelines = {ends_stuck}");
     println!("end_stuck_pipelines = {ends_stuck}");
     let mut sections = vec![("redis", redelivery), ("limits", &limits)];
-    if fast_paths() && env::var_os("RAFT_TEST_CLIENT_THREADS").is_none() {
+    if let Some(threads) = &threads {
         println!("{threads}");
-        sections.push(("tuning", &threads));
+        sections.push(("tuning", threads));
     }
     Servers::start(3, cap_mib, &sections)
 }

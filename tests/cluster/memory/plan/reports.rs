@@ -15,12 +15,12 @@ const POOLS: &str = "store log changes clients entry slow_reads garbage pops tra
     subscribers once tombstones snapshots";
 
 #[derive(Debug)]
-struct Pool {
-    used_bytes: usize,
+pub struct Pool {
+    pub used_bytes: usize,
     limit_bytes: usize,
 }
 
-fn pools(servers: &Servers) -> BTreeMap<String, Pool> {
+pub fn pools(servers: &Servers) -> BTreeMap<String, Pool> {
     let parse = |line: &str| {
         let (name, rest) = line.split_once(":used=")?;
         let (used, rest) = rest.split_once(",limit=")?;

@@ -2,14 +2,14 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
-use std::{fs, io, thread};
+use std::{env, fs, io, thread};
 
 use tempfile::TempDir;
 
 use super::MIB;
 use super::cap::Cap;
 use super::client::{Client, Outcome, Reply, Request, request};
-use crate::support::{Cluster, free_ports, info_number, wait_for};
+use crate::support::{Cluster, fast_paths, free_ports, info_number, wait_for};
 
 /// Enough to replay a log of slow entries, or to install the largest snapshot, on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(120);
@@ -195,6 +195,12 @@ impl Drop for Servers {
             eprintln!("--- the last INFO memory of server {id}, capped at {cap}:\n  {sample}");
         }
     }
+}
+
+/// The `[tuning]` for this many polling threads, unless the environment has chosen the threads.
+pub fn client_threads(count: usize) -> Option<String> {
+    let is_free = fast_paths() && env::var_os("RAFT_TEST_CLIENT_THREADS").is_none();
+    is_free.then(|| format!("client_threads = {count}"))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

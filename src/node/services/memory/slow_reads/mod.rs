@@ -88,6 +88,10 @@ impl SlowReads {
         self.limit.bytes_max(self.charged_bytes() as usize);
     }
 
+    pub(super) fn wake_threads(&self) {
+        self.has_changed.notify_all();
+    }
+
     /// Queues a connection that [`needs_slow_read_thread`](Connection::needs_slow_read_thread).
     pub fn submit(&self, client: &Arc<Client>) {
         let pending = self.gauge.slow_reads.fetch_add(1, Relaxed) + 1;
@@ -168,12 +172,14 @@ fn unexplained_bytes(node: &Node, memory: &Measured) -> u64 {
 fn run(node: &Arc<Node>) {
     let reads = &node.memory.slow_reads;
     loop {
-        let mut next = None;
-        reads.has_changed.wait_while(&mut reads.levels.lock(), |levels| {
-            next = reads.take(levels);
-            next.is_none()
-        });
+        let mut levels = reads.levels.lock();
+        let next = reads.take(&mut *levels);
+        if next.is_none() {
+            reads.has_changed.wait(&mut levels);
+        }
+        drop(levels);
         next.into_iter().for_each(|(level, read)| attempt::run(node, level, read));
+        node.memory.defragmenter.collect_if_due();
     }
 }
 
