@@ -23,33 +23,30 @@
 //!   `[AE3]`, on the code that implements it and on the test that checks it.
 //! - **The core decides durability.** It releases a vote or an acknowledgement only when the state
 //!   behind it is on disk ([`raft::durability`]).
-//! - **Every server is a [`gateway`].** It forwards writes to the leader, resends them if needed,
-//!   and replies once its own state machine has applied them. [`Server`] joins core and gateway.
+//! - **Every server is a `gateway`.** It forwards writes to the leader, resends them if needed,
+//!   and replies once its own state machine has applied them. `Server` joins core and gateway.
 //! - **Workers pull.** Each takes all the work that has accumulated, and does the slow part outside
 //!   the lock. Group commit and the batching of replication and apply all follow from this.
 //!
 //! | Module | Role | Uses |
 //! |---|---|---|
 //! | [`raft`] | the consensus core (pure) | |
-//! | [`kv`] | the state machine: commands, store, scripts (pure) | |
-//! | [`server`] | one server without I/O, with its [`gateway`] (pure) | `raft`, `kv` |
+//! | `kv` | the state machine: commands, store, scripts (pure) | |
+//! | `server` | one server without I/O, with its `gateway` (pure) | `raft`, `kv` |
 //! | `protocol` | the line protocol and RESP (pure) | types of `kv` |
-//! | [`storage`] | the journal (write-ahead log), snapshots, archives | types of `raft`; `kv` |
+//! | `storage` | the journal (write-ahead log), snapshots, archives | types of `raft`; `kv` |
 //! | `transport` | connections between servers, and TLS | messages of `raft`, `server` |
 //! | `config` | `cluster.toml`; in `limits`, every bound with its reason | |
 //! | `dashboard` | the picture of a cluster, and its pages | `raft` |
-//! | [`node`] | the threads of the real server | all of the above |
-//! | [`sim`], [`lab`] | the deterministic simulator; its mutants, exercises | `node`, `server` |
+//! | `node` | the threads of the real server | all of the above |
+//! | [`sim`], `lab` | the deterministic simulator; its mutants, exercises | `node`, `server` |
 //! | `cli` | the commands of the `raft-server` program | all of the above |
-//! | `compat` | the API of earlier releases, as adapters | all of the above |
 //!
 //! A *pure* module's outputs depend only on its inputs. `tests/tidy` enforces that, and the
 //! dependencies.
 //!
-//! These pages show what a program needs to embed the core or to run the simulator. Everything else
-//! that a release has made public still works, but is hidden. To study the server, read its source.
-//!
-//! [`gateway`]: server::gateway
+//! The library exports the core, the simulator's entry point and the manual. To study the server,
+//! read its source.
 //!
 //! # Example: three servers in memory
 //!
@@ -108,44 +105,34 @@
 // rustdoc would take the tags of Figure 2, such as [AE3], for links.
 #![allow(rustdoc::broken_intra_doc_links)]
 
-pub use kv::StateMachine;
 pub use raft::quorum::Membership;
 pub use raft::types::ServerId;
 pub use raft::{Raft, Recovered};
-pub use server::Server;
 
 pub mod docs;
-pub mod lab;
+#[doc(hidden)]
+pub mod internals;
 pub mod sim;
 
-// Public for the binary, the tests and released programs.
-#[doc(hidden)]
-pub mod cli;
-#[doc(hidden)]
-pub mod config;
-#[doc(hidden)]
-pub mod dashboard;
-#[doc(hidden)]
-pub mod transport;
-
-#[doc(hidden)]
-mod compat;
-#[doc(hidden)]
-pub use compat::root::*;
+mod cli;
+mod config;
+mod dashboard;
+mod lab;
+mod transport;
 
 // The `lab` feature replaces these modules with copies that contain the mutants.
 #[cfg(not(feature = "lab"))]
-pub mod kv;
+mod kv;
 #[cfg(not(feature = "lab"))]
-pub mod node;
+mod node;
 #[cfg(not(feature = "lab"))]
-#[doc(hidden)]
-pub mod protocol;
+mod protocol;
 #[cfg(not(feature = "lab"))]
+#[warn(missing_docs)]
 pub mod raft;
 #[cfg(not(feature = "lab"))]
-pub mod server;
+mod server;
 #[cfg(not(feature = "lab"))]
-pub mod storage;
+mod storage;
 #[cfg(feature = "lab")]
 include!(concat!(env!("OUT_DIR"), "/woven_modules.rs"));

@@ -40,7 +40,7 @@ const RESTARTED: &str = "RAFT_RESTARTED_UNDER_LIMIT";
 fn main() -> ExitCode {
     restart_if_memory_is_limited();
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MS);
-    raft_server::cli::run_with_commit(option_env!("RAFT_BUILD_COMMIT"))
+    raft_server::internals::cli::run(option_env!("RAFT_BUILD_COMMIT"))
 }
 
 /// The allocator maps up to 1 GiB before `main` starts. `ulimit -d` and `ulimit -v` count all of

@@ -96,7 +96,7 @@ pub fn exercise(arguments: &ExerciseArguments) -> Result<i32, Failure> {
     };
     let here = std::env::current_dir()
         .map_err(|error| Failure::new(FAILED, format!("no current directory: {error}")))?;
-    course::write_with_hints(exercise, mutant, arguments.hints, &here, directory)?;
+    course::write(exercise, mutant, arguments.hints, &here, directory)?;
 
     let directory = shell_word(directory);
     output::confirm(&format!("Wrote the exercise {name}. Read EXERCISE.md in {directory}"));

@@ -169,14 +169,9 @@ enum Command {
     Snapshot(snapshot::SnapshotCommand),
 }
 
-/// Parses the command line and runs the subcommand.
-pub fn run() -> ExitCode {
-    run_with_commit(None)
-}
-
-/// Like [`run`], with the commit that `--version` prints. The binary supplies it, so that another
-/// commit does not make cargo compile the library and all its tests again.
-pub fn run_with_commit(commit: Option<&str>) -> ExitCode {
+/// Parses the command line and runs the subcommand. `--version` prints `commit`. The binary supplies
+/// it, so that another commit does not make cargo compile the library and all its tests again.
+pub fn run(commit: Option<&str>) -> ExitCode {
     log_format::select_early();
     let checked = connection::check_no_password(std::env::args_os());
     if let Err(failure) = checked.and_then(|()| values::check_dashes(std::env::args_os())) {

@@ -20,7 +20,6 @@ const BACKUPS_KEPT_MAX: usize = 100_000;
 /// `[backup]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Backup {
     /// Where scheduled backups go; `None` turns them off. `{id}` stands for the server's place.
     pub directory: Option<PathBuf>,

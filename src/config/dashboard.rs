@@ -7,7 +7,6 @@ use super::check_address;
 /// `[dashboard]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Dashboard {
     /// Whether the HTTP port serves the dashboard and its console.
     pub enabled: bool,

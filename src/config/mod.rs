@@ -39,25 +39,19 @@ mod units;
 mod validate;
 mod values;
 
-#[doc(hidden)]
-pub use crate::compat::config::*;
 pub use backup::Backup;
 pub use dashboard::Dashboard;
-pub use effective::Origin;
-pub(crate) use effective::ServerConfig;
+pub use effective::{Origin, ServerConfig};
 pub use error::ConfigError;
-pub(crate) use file::ClusterConfig;
-pub use file::{Member, PLACEHOLDER_CLUSTER};
+pub use file::{ClusterConfig, Member, PLACEHOLDER_CLUSTER};
 pub use operations::{Log, LogFormat, Redis};
-pub(crate) use overrides::ConfigOverrides;
-pub use overrides::ENVIRONMENT_PREFIX;
+pub use overrides::{ConfigOverrides, ENVIRONMENT_PREFIX};
 pub use password::{Password, read_password};
 pub(crate) use paths::real_path;
 pub use paths::{expand_home, is_standard_stream};
 pub use places::Addresses;
-pub use sections::{Cluster, Reads, Tuning};
-pub(crate) use sections::{
-    LimitsSection, RaftSection, ServerSection, StorageSection, TeachingSection,
+pub use sections::{
+    LimitsSection, RaftSection, Reads, ServerSection, StorageSection, TeachingSection, Tuning,
 };
 pub use security::{Auth, Tls, TlsMode};
 pub use units::{parse_bytes, parse_duration, parse_server_id};

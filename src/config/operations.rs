@@ -14,7 +14,6 @@ const SENTINEL_NAME_BYTES_MAX: usize = 128;
 /// `[log]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Log {
     /// The form of log lines.
     pub format: LogFormat,
@@ -27,7 +26,6 @@ pub struct Log {
 /// The form of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum LogFormat {
     /// For people.
     Text,
@@ -38,7 +36,6 @@ pub enum LogFormat {
 /// `[redis]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Redis {
     /// The name under which Sentinel clients ask for this cluster.
     pub sentinel_name: String,

@@ -13,7 +13,6 @@ use crate::config::naming::{host, place, port};
 
 /// The addresses at which others reach a server, each as `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Addresses {
     /// For clients.
     pub client: String,

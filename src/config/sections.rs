@@ -34,7 +34,6 @@ pub struct RaftSection {
 /// How a leader knows that its state is current.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Reads {
     /// By a round of heartbeats, which assumes nothing about clocks.
     #[default]
@@ -133,7 +132,6 @@ pub struct TeachingSection {
 /// `[tuning]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Tuning {
     /// Enables the latency shortcuts and the polling connection driver. If false, each connection
     /// has its own blocking thread, and all work passes between threads over channels.

@@ -15,7 +15,6 @@ const AUTH_TIMEOUT_MS: u64 = 5000;
 /// `[tls]`. The section turns TLS on, even if it is empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Tls {
     /// The CAs that peers' and clients' certificates must come from.
     pub ca_file: PathBuf,
@@ -36,7 +35,6 @@ pub struct Tls {
 /// Whether a port uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum TlsMode {
     /// Plain text only.
     Off,
@@ -49,7 +47,6 @@ pub enum TlsMode {
 /// `[auth]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[non_exhaustive]
 pub struct Auth {
     /// The file with the first password of the user `default`.
     pub password_file: Option<PathBuf>,

@@ -6,7 +6,6 @@ use crate::raft::message::{AppendEntries, AppendEntriesReply, Message, RequestVo
 
 /// A message between servers, without the contents of its entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct MessageSummary {
     /// The name of the RPC or its reply. An AppendEntries without entries is a `Heartbeat`.
     pub kind: &'static str,

@@ -8,7 +8,6 @@ use crate::raft::types::{Index, ServerId};
 
 /// A line of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Narration {
     /// The server at which it happened, if there is one.
     pub server: Option<u32>,

@@ -19,7 +19,6 @@ const REPLAY_ENTRIES_MAX: usize = 64;
 
 /// A recorded run. The recorder fills in the servers, steps and messages, and its caller the rest.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[non_exhaustive]
 pub struct Recording {
     /// The heading of the page.
     pub title: String,
@@ -42,7 +41,6 @@ pub struct Recording {
 
 /// A violated property, and the rule that protects it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct RecordedViolation {
     /// A position in the recording's steps.
     pub step: usize,
@@ -61,7 +59,6 @@ pub struct RecordedViolation {
 /// Whether a server runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Condition {
     /// It runs.
     Up,

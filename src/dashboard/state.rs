@@ -11,7 +11,6 @@ const DASHBOARD_TERMS_MAX: usize = 32;
 
 /// A server's part of Figure 2. Its size does not depend on the length of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct ServerState {
     id: u32,
     role: &'static str,

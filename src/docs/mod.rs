@@ -3,9 +3,6 @@
 #![doc = ""]
 #![doc = include_str!("links.html")]
 
-#[doc(hidden)]
-pub use crate::compat::docs::*;
-
 /// Declares a chapter. `links.html` makes the page's relative links work in rustdoc.
 macro_rules! chapters {
     ($($name:ident = $file:literal,)*) => {$(

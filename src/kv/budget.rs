@@ -61,7 +61,7 @@ pub(crate) struct StateLimits {
 
 /// The budget that one server can afford.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct MemberBudget {
+pub struct MemberBudget {
     /// The incarnation that has reported it, or 0 if the leader has assumed it.
     pub(crate) incarnation: u64,
     pub(crate) budget: EntryBudget,

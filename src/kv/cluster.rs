@@ -69,7 +69,6 @@ impl fmt::Display for ClusterVersion {
 /// A command that the leader appends on its own behalf. It has no request id and no reply, so
 /// applying it twice must be harmless. Postcard encodes by position: add variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Control {
     /// Raises the cluster version to this one, unless it is already as high.
     RaiseVersion(ClusterVersion),

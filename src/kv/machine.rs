@@ -13,14 +13,12 @@ use super::request::{Action, Command, Proposal, RequestId, Statement};
 use super::scripting::ScriptLog;
 use super::store::leases::Author;
 use super::store::{
-    Change, Channels, Databases, DefragmentCursor, EntryContext, Event, Garbage, HeldPops,
-    Notifications, ScriptTable, Store,
+    Channels, Databases, DefragmentCursor, EntryContext, Event, Garbage, HeldPops, Notifications,
+    ScriptTable, Store,
 };
 use super::user_entries::{self, apply_user_change};
 use super::users::{Users, UsersError};
-use crate::config::limits::{
-    EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX, RESTORE_INDEX_GAP,
-};
+use crate::config::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX};
 
 /// The replicated state: equal on all servers after the same entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -40,12 +38,12 @@ pub struct StateMachine {
 
 /// The result of applying a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Applied {
+pub struct Applied {
     pub(crate) request: RequestId,
     /// The command's reply, or `None` if the entry was ignored because the request is a duplicate
     /// or was abandoned by its gateway. `None` is *not* a reply: whether the request executed was
     /// decided by another entry.
-    pub(crate) reply: Option<Reply>,
+    pub reply: Option<Reply>,
 }
 
 impl StateMachine {
@@ -55,7 +53,7 @@ impl StateMachine {
     /// # Panics
     ///
     /// If `index` is not the next index. Continuing would make this server diverge from the others.
-    pub(crate) fn apply_body(
+    pub fn apply_body(
         &mut self,
         index: u64,
         timestamp_ms: u64,
@@ -167,13 +165,6 @@ impl StateMachine {
                 Execution::new(entry, &self.databases).run(&mut self.databases, entry, statement)
             }
         }
-    }
-
-    /// Applies an entry without a command, such as a new leader's no-op or a clock entry.
-    pub fn apply_noop(&mut self, index: u64, timestamp_ms: u64, changes: &mut Vec<Change>) {
-        let mut events = Vec::new();
-        self.apply_leader_entry(index, timestamp_ms, None, &mut events);
-        changes.extend(events.into_iter().filter_map(Event::into_change));
     }
 
     /// Applies an entry that the leader has appended on its own behalf: a control entry or a no-op.
@@ -407,7 +398,7 @@ impl StateMachine {
     /// The applied index skips those that the old cluster may have used after the backup. Otherwise
     /// a client that saw version 1234 of a key in the old cluster could overwrite a different
     /// version 1234 with `SET … IFVER 1234`, and its `FEED … FROM 1234` would miss changes.
-    pub fn reset_for_new_cluster_at(&mut self, index: u64) {
+    pub fn reset_for_new_cluster(&mut self, index: u64) {
         assert!(index > self.applied_index, "a restored cluster reuses no index");
         let (version, events) = (self.cluster.version(), &mut Vec::new());
         let mut entry = EntryContext::new(self.visible_index(), version, events);
@@ -418,13 +409,6 @@ impl StateMachine {
         self.adopt_limits();
         self.databases.channels = Channels::default();
         self.applied_index = index;
-    }
-
-    /// Like [`reset_for_new_cluster_at`](Self::reset_for_new_cluster_at), with a fixed gap. Two
-    /// restores of one backup then use the same indexes, which
-    /// [`restore_index`](super::restore_index) avoids.
-    pub fn reset_for_new_cluster(&mut self) {
-        self.reset_for_new_cluster_at(self.applied_index + RESTORE_INDEX_GAP);
     }
 
     /// Takes the jump of a restore out of the index offset, as far as possible. `before` is the

@@ -51,18 +51,15 @@ pub(crate) mod access;
 pub(crate) mod arity;
 pub(crate) mod budget;
 pub(crate) mod bytes;
-#[doc(hidden)]
 pub mod cluster;
 mod collections;
 mod command_flags;
 pub(crate) mod commands;
 mod compound;
 pub(crate) mod database;
-#[doc(hidden)]
 pub mod dedup;
 mod digest;
 mod execution;
-#[doc(hidden)]
 pub mod glob;
 mod lease_reports;
 pub(crate) mod machine;
@@ -77,18 +74,14 @@ pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod restore_index;
 pub(crate) mod rights;
-#[doc(hidden)]
 pub mod roster;
 mod scripting;
 pub(crate) mod search;
-#[doc(hidden)]
 pub mod snapshot;
 mod state_hash;
-#[doc(hidden)]
 pub mod store;
 mod transaction;
 mod user_entries;
-#[doc(hidden)]
 pub mod users;
 mod validate;
 
@@ -97,13 +90,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-#[doc(hidden)]
-pub use crate::compat::kv::*;
 pub use machine::StateMachine;
 pub(crate) use scripting::StopReason;
 pub(crate) use scripting::lua::{limit_script_cache, script_cache_bytes};
-#[doc(hidden)]
-pub use {
-    read_context::ReadClock, request::encoding::DecodeError, request::encoding::check,
-    restore_index::restore_index,
-};
+pub use {read_context::ReadClock, request::encoding::DecodeError, restore_index::restore_index};

@@ -99,7 +99,14 @@ impl Server {
     /// Applies a clock entry.
     fn tick(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
-        self.machine.apply_noop(self.machine.applied_index() + 1, now_ms, &mut self.changes);
+        let mut events = Vec::new();
+        self.machine.apply_leader_entry(
+            self.machine.applied_index() + 1,
+            now_ms,
+            None,
+            &mut events,
+        );
+        self.changes.extend(events.into_iter().filter_map(Event::into_change));
     }
 
     fn query(&mut self, query: impl Into<Statement>) -> Reply {

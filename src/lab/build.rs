@@ -48,8 +48,10 @@ fn weave_mutants() -> std::io::Result<()> {
         copy_directory(directory.as_ref(), &out_dir.join(&directory))?;
         // Mutated code has unused variables and dead branches. The plain build lints the originals.
         let root = out_dir.join(directory).join("mod.rs");
-        declarations +=
-            &format!("#[allow(warnings, clippy::all)] #[path = {root:?}] pub mod {module};\n");
+        let visibility = if module == "raft" { "pub" } else { "" };
+        declarations += &format!(
+            "#[allow(warnings, clippy::all)] #[path = {root:?}] {visibility} mod {module};\n"
+        );
     }
     match weave::weave_all(&mutants::all(), |file| fs::read_to_string(file).ok()) {
         Ok(woven) => {

@@ -57,7 +57,6 @@
 //!   handshake. Both are tested with real processes.
 
 // Public for the binary.
-#[doc(hidden)]
 pub mod course;
 mod mutants;
 mod record;
@@ -131,13 +130,6 @@ impl Rule {
 thread_local! {
     /// Per thread, so that simulations of different mutants can run in parallel.
     static REMOVED: std::cell::Cell<Option<Rule>> = const { std::cell::Cell::new(None) };
-}
-
-/// Whether this rule's mutant is active. Always false without the `lab` feature.
-#[cfg(not(feature = "lab"))]
-#[inline(always)]
-pub const fn removed(_: Rule) -> bool {
-    false
 }
 
 /// Whether this rule's mutant is active on this thread.

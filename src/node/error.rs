@@ -92,7 +92,6 @@ pub struct Diverged {
     list(empty, ", "),
     list(running, ", ")
 )]
-#[non_exhaustive]
 pub struct MajorityLost {
     /// The places whose data is gone.
     pub empty: Vec<u32>,

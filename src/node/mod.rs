@@ -73,9 +73,6 @@ pub use self::error::{MajorityLost, ServeError};
 pub(crate) use self::error::{NestedDirectory, is_rolled_back};
 pub use self::ext::faults::crash::allow_crash_fault;
 pub use self::ext::membership::bootstrap::WhenEmpty;
-pub use self::ext::scripts::cache::Scripts;
 pub use self::peers::addresses::cached_addresses;
 pub(crate) use self::run::run_server;
 pub use self::services::auth::passwords::reset::request_password_reset;
-#[doc(hidden)]
-pub use crate::compat::node::*;

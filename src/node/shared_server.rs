@@ -19,7 +19,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::error::{Diverged, ShutdownReason};
 use super::ext::dashboard::records::timeline::Timeline;
 use super::links::Links;
-use super::logging::events::log_event_with;
+use super::logging::events::log_event;
 use super::notifier::Notifier;
 use super::probe::{Observation, Probe};
 use super::services::stats::measurements::{CommitTimer, Measurements};
@@ -298,7 +298,7 @@ impl SharedServer {
             return self.probe.note(|| Observation::Events(events.to_vec()));
         }
         let is_anyone_stopping = || self.channels.links.is_anyone_stopping();
-        events.iter().for_each(|event| log_event_with(self.id, event, &is_anyone_stopping));
+        events.iter().for_each(|event| log_event(self.id, event, &is_anyone_stopping));
         events.iter().for_each(|event| self.measurements.count(event));
         moment.into_iter().for_each(|moment| self.timeline.record(events, moment));
     }

@@ -40,11 +40,9 @@ pub(crate) use self::session::{LocalSteps, SessionReport, SubscriptionRequest, U
 pub use self::session::{REDIS_VERSION, Session};
 pub(crate) use self::types::MemberOutcome;
 pub(crate) use self::types::excerpt;
-pub use self::types::{AdminCommand, Arity, Fault, Introspection, Limits, Route};
+pub use self::types::{AdminCommand, Fault, Introspection, Limits, Route};
 pub use self::types::{ClientFilter, ClientKind, Settings, SlowLogSettings};
-pub use self::types::{ClusterQuery, SentinelQuery, TopologyQuery};
 pub use self::types::{FaultAction, FaultScope};
 pub use self::types::{MemberRequest, WAITING};
-pub use self::wire::{CloseReason, Malformed, Protocol};
-#[doc(hidden)]
-pub use crate::compat::protocol::*;
+pub use self::types::{SentinelQuery, TopologyQuery};
+pub use self::wire::{CloseReason, Protocol};

@@ -33,8 +33,6 @@ use super::quorum::Membership;
 use super::replication::Leader;
 use super::types::{Index, Payload, ServerId};
 use super::{Raft, Refused, Role};
-#[doc(hidden)]
-pub use crate::compat::raft::membership::*;
 
 /// A non-voting server that is catching up (diss. §4.2.1).
 ///

@@ -12,8 +12,6 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::types::{Bytes, Entry, EntryId, Index, NUMBER_MAX, Payload, SnapshotId, Term};
-#[doc(hidden)]
-pub use crate::compat::raft::message::*;
 
 /// The sequence number of heartbeats within a term. Public fields of this type are named `round`,
 /// after the "round of heartbeats" of the dissertation.

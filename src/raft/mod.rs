@@ -87,8 +87,6 @@ pub use self::replication::Leader;
 pub use self::replies::{PendingReplies, PendingSnapshotReply};
 pub use self::snapshot::{SnapshotTransferId, SnapshotWork, Snapshots};
 pub use self::timer::ElectionTimer;
-#[doc(hidden)]
-pub use crate::compat::raft::*;
 
 use self::durability::Durable;
 use self::event::Event;

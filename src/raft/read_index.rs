@@ -23,8 +23,6 @@ use super::message::HeartbeatSeq;
 use super::replication::Leader;
 use super::types::{Index, ServerId};
 use super::{Raft, Refused, Role};
-#[doc(hidden)]
-pub use crate::compat::raft::read_index::*;
 
 /// The caller's identifier for a read. The core does not interpret it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -8,8 +8,6 @@ use byteview::ByteView;
 use serde::{Deserialize, Serialize};
 
 use super::quorum::Membership;
-#[doc(hidden)]
-pub use crate::compat::raft::types::*;
 
 /// Identifies a server. A server that has lost its disk must not simply restart under its old id,
 /// because it has forgotten its votes and acknowledgements.

@@ -79,14 +79,6 @@ pub struct ApplyLimits {
     pub outcome_bytes_max: usize,
 }
 
-impl ApplyLimits {
-    /// Runs all tasks as one batch. Only the reply to a single query is limited.
-    pub(crate) fn whole_batch() -> ApplyLimits {
-        let (outcomes_max, readers_max, outcome_bytes_max) = (usize::MAX, usize::MAX, usize::MAX);
-        ApplyLimits { outcomes_max, readers_max, outcome_bytes_max, ..ApplyLimits::default() }
-    }
-}
-
 impl Default for ApplyLimits {
     fn default() -> ApplyLimits {
         ApplyLimits {

@@ -84,7 +84,6 @@ use self::clock::LogClock;
 pub(crate) use self::ext::long_journal::{LogRetention, Restart, ScaledThresholds};
 pub(crate) use self::ext::time::{CLOCK_OFFSET_EXCESS_MS_MAX, may_set_deadline};
 use self::gateway::Gateway;
-#[doc(hidden)]
 pub use self::{
     apply::ApplyLimits,
     executed::StoreStats,
@@ -96,8 +95,6 @@ pub use self::{
     handoff::{LocalHandoff, SnapshotHandoff},
     outputs::Work,
 };
-#[doc(hidden)]
-pub use crate::compat::server::*;
 use crate::kv::cluster::ClusterState;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{EntryId, ServerId, Term};

@@ -3,7 +3,7 @@
 //! A real cluster fails rarely, and never the same way twice. Here the real server, journal and
 //! state machine run on a virtual clock, with a network and disks that are plain data. Idle time
 //! costs nothing, and a seed that fails once fails every time. This is possible because
-//! [`crate::server::Server`] has no clock, thread, socket or random source of its own: its caller
+//! `Server` has no clock, thread, socket or random source of its own: its caller
 //! supplies the inputs and takes the outputs.
 //!
 //! ```
@@ -29,9 +29,9 @@
 //! two seeds in three run at the latest cluster version. The others start with old binaries, and
 //! may be upgraded.
 //!
-//! With three seeds in eight, and all [`plan::BOOTSTRAP_SEEDS`], the servers start from empty
+//! With three seeds in eight, and all `plan::BOOTSTRAP_SEEDS`, the servers start from empty
 //! disks, found the cluster themselves, and lose their disks among the other faults. With one in
-//! four, and all [`plan::LEASE_SEEDS`], they use lease reads.
+//! four, and all `plan::LEASE_SEEDS`, they use lease reads.
 //!
 //! A failing seed is run again with fewer and fewer faults, and once more to print its last steps.
 //! To test the checkers themselves, the lab runs the simulator against mutants of the server.
@@ -43,12 +43,12 @@
 //! | module | job |
 //! |---|---|
 //! | `base` | virtual time, host ids, the random number generator, statistics, the trace |
-//! | [`linearizability`] | the checker for register histories, also used on real clusters |
+//! | `linearizability` | the checker for register histories, also used on real clusters |
 //! | `nemesis` | the fault injector: what goes wrong, and when |
 //! | `workload` | clients, their requests, and the history that they record |
-//! | [`plan`] | everything that is drawn before a run starts |
+//! | `plan` | everything that is drawn before a run starts |
 //! | `check` | the properties, checked against a read-only view of the cluster |
-//! | [`world`] | the event loop, with hosts, disks, network, client sockets and worker threads |
+//! | `world` | the event loop, with hosts, disks, network, client sockets and worker threads |
 //! | `run` | running many seeds, minimizing and reporting a failure, and recording a replay |
 //!
 //! # Limits
@@ -60,21 +60,15 @@
 pub(crate) mod base;
 pub(crate) mod check;
 #[cfg(feature = "lab")]
-pub mod lab;
-pub mod linearizability;
+pub(crate) mod lab;
+pub(crate) mod linearizability;
 pub(crate) mod nemesis;
-#[doc(hidden)]
-pub mod plan;
-mod run;
+pub(crate) mod plan;
+#[warn(missing_docs)]
+pub(crate) mod run;
 pub(crate) mod workload;
-#[doc(hidden)]
-pub mod world;
+pub(crate) mod world;
 
-#[doc(hidden)]
-pub use crate::compat::sim::*;
-pub use base::{CheckResult, Random, Stats, Trace, Violation};
-pub use nemesis::{Fault, FaultKind, Kinds};
-pub(crate) use run::run_with_coverage;
-pub use run::{
-    Failure, Options, Replay, Report, record, record_minimized, run, run_seed, run_with_progress,
-};
+pub(crate) use nemesis::Kinds;
+pub use run::{Failure, Options, Report, run};
+pub(crate) use run::{record_minimized, run_with_coverage};

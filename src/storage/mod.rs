@@ -15,13 +15,8 @@
 //! The manual's `storage` page gives an overview, and each module describes its file format.
 
 pub(crate) mod archive;
-#[doc(hidden)]
 pub mod directory;
 pub mod disk;
 pub mod journal;
-#[doc(hidden)]
 pub mod snapshot;
 pub(crate) mod state_file;
-
-#[doc(hidden)]
-pub use crate::compat::storage::*;

@@ -243,7 +243,7 @@ mod tests {
         let (snapshots, _) = Snapshots::open(disk.clone(), options).expect("memory");
         let mut state = StateMachine::default();
         let save_at = |state: &mut StateMachine, index: u64| {
-            state.apply_noop(index, index, &mut Vec::new());
+            state.apply_leader_entry(index, index, None, &mut Vec::new());
             let last = EntryId::new(Term(1), Index(index));
             let id = SnapshotId { last, stamp: Timestamp(index) };
             save(&snapshots, "c", vec![ServerId(1)], id, state).expect("memory").length_bytes()

@@ -7,13 +7,13 @@ use super::secure::TlsSession;
 
 /// A socket, and the TLS session on it if there is one.
 #[derive(Clone, Copy)]
-pub(super) struct Channel<'a> {
+pub struct Channel<'a> {
     pub(super) socket: &'a TcpStream,
     pub(super) session: Option<&'a TlsSession>,
 }
 
 impl<'a> Channel<'a> {
-    pub(super) fn plain(socket: &'a TcpStream) -> Channel<'a> {
+    pub fn plain(socket: &'a TcpStream) -> Channel<'a> {
         Channel { socket, session: None }
     }
 

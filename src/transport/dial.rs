@@ -24,9 +24,6 @@ use crate::config::limits::{
 };
 use crate::raft::types::ServerId;
 
-#[doc(hidden)]
-pub use crate::compat::transport::dial::*;
-
 /// The usual timeout for establishing a connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(CONNECT_MS_MAX);
 
@@ -82,32 +79,19 @@ pub struct Dialled {
     pub version: u32,
 }
 
-/// Connects to a peer: first at `last_address`, then at every address that `name` resolves to.
-/// `timeout` applies to each TCP connection attempt.
-pub fn dial(
-    name: &str,
-    last_address: Option<SocketAddr>,
-    timeout: Duration,
-    ours: &Identity,
-    peer: ServerId,
-    history: &dyn PeerHistory,
-) -> Result<Dialled, DialError> {
-    let dialler = Dialler { ours, peer, timeout, tls: None };
-    dialler.dial(name, last_address, history).map(|(dialled, _)| dialled)
-}
-
 /// Makes connections to one peer.
-pub(crate) struct Dialler<'a> {
-    pub(crate) ours: &'a Identity,
-    pub(crate) peer: ServerId,
+pub struct Dialler<'a> {
+    pub ours: &'a Identity,
+    pub peer: ServerId,
     /// For each TCP connection attempt.
-    pub(crate) timeout: Duration,
-    pub(crate) tls: Option<&'a PeerTls>,
+    pub timeout: Duration,
+    pub tls: Option<&'a PeerTls>,
 }
 
 impl Dialler<'_> {
-    /// Like [`dial`], and also returns the TLS session if there is one.
-    pub(crate) fn dial(
+    /// Connects to the peer: first at `last_address`, then at every address that `name` resolves
+    /// to. Also returns the TLS session if there is one.
+    pub fn dial(
         &self,
         name: &str,
         last_address: Option<SocketAddr>,
@@ -157,9 +141,8 @@ impl Dialler<'_> {
         let (stream, session) = connect(address, self.peer, self.tls, self.timeout)?;
         let channel = Channel { socket: &stream, session: session.as_ref() };
         let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
-        let peer =
-            handshake::initiate_on(channel, version, self.ours, self.peer, history, deadline)
-                .map_err(|source| DialError::Hello { address, source })?;
+        let peer = handshake::initiate(channel, version, self.ours, self.peer, history, deadline)
+            .map_err(|source| DialError::Hello { address, source })?;
         Ok((Dialled { stream, peer, version }, session))
     }
 }
@@ -295,10 +278,5 @@ impl Backoff {
     /// Call after a successful dial.
     pub fn reset(&mut self) {
         self.failures = 0;
-    }
-
-    /// The number of failures since the last `reset`.
-    pub fn failures(&self) -> u32 {
-        self.failures
     }
 }

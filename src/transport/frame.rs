@@ -17,8 +17,6 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::fragments::{Fragment, Reassembly};
-#[doc(hidden)]
-pub use crate::compat::transport::frame::*;
 use crate::config::limits::{FRAME_BYTES_MAX, LINK_IDLE_BYTES_MAX};
 use crate::raft::message::{Malformed, Message};
 use crate::raft::types::EntryId;
@@ -101,7 +99,7 @@ impl MessageBatch {
     /// Appends the encoded frame to `buffer`; an empty frame appends nothing, and an oversized one
     /// is split. A single message always fits (S56): the limits on AppendEntries and forwarded
     /// commands are far below the frame limit, and a large command is sent in fragments.
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
+    pub fn encode(&self, buffer: &mut Vec<u8>) {
         if self.is_empty() {
             return;
         }
@@ -186,7 +184,7 @@ impl FrameReader {
     }
 
     /// Decodes the next frame, if all of it has arrived.
-    pub(crate) fn next_batch(&mut self) -> Result<Option<MessageBatch>, FrameError> {
+    pub fn next_batch(&mut self) -> Result<Option<MessageBatch>, FrameError> {
         let received = &self.buffer[self.start..self.end];
         let Some((header, rest)) = received.split_at_checked(HEADER_BYTES) else { return Ok(None) };
         if read_u32(&header[8..]) != crc32fast::hash(&header[..8]) {

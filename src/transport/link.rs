@@ -14,13 +14,10 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::channel::Channel;
-use super::dial::Dialled;
 use super::fragments::FragmentQueue;
 use super::frame::Notice;
 use super::secure::TlsSession;
 use super::socket;
-#[doc(hidden)]
-pub use crate::compat::transport::link::*;
 use crate::config::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
 use crate::server::gateway::message::MessageBatch;
 
@@ -70,11 +67,7 @@ impl PeerLink {
     }
 
     /// Brings the link up on a new connection.
-    pub fn install(&self, dialled: Dialled) {
-        self.install_stream(dialled.stream, None);
-    }
-
-    pub(crate) fn install_stream(&self, stream: TcpStream, session: Option<TlsSession>) {
+    pub fn install(&self, stream: TcpStream, session: Option<TlsSession>) {
         let mut state = self.state.lock();
         state.close();
         (state.stream, state.session) = (Some(stream), session);
@@ -111,7 +104,7 @@ impl LinkGuard<'_> {
     }
 
     /// Sends what the socket accepts without waiting. Requires that there is no remainder.
-    pub(crate) fn send_batch(&mut self, frame: &MessageBatch) -> Sent {
+    pub fn send_batch(&mut self, frame: &MessageBatch) -> Sent {
         self.encode(frame);
         self.state.write(socket::send_nonblocking)
     }

@@ -22,17 +22,13 @@ use super::frame::{FrameError, FrameReader, Notice};
 use super::handshake::inquiry::{self, Party, Request};
 use super::handshake::wire::{self, Packet};
 use super::handshake::{
-    self, ClusterFault, HANDSHAKE_TIMEOUT, HandshakeError, Identity, Introduction, PeerHistory,
-    Standing,
+    self, ClusterFault, HandshakeError, Identity, Introduction, PeerHistory, Standing,
 };
 use super::secure::{self, PeerTls, TlsSession};
 use super::{bind, socket};
 use crate::config::limits::ACCEPT_BACKOFF_MS;
 use crate::raft::types::ServerId;
 use crate::server::gateway::message::MessageBatch;
-
-#[doc(hidden)]
-pub use crate::compat::transport::listener::*;
 
 /// How long the accept loop sleeps after a failure that would otherwise repeat at once.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(ACCEPT_BACKOFF_MS);
@@ -100,11 +96,6 @@ impl Listener {
         }
         let (sockets, closed) = (sockets.into(), Arc::default());
         Ok(Listener { sockets, turn: 0, closed, reserve: open_reserve() })
-    }
-
-    /// The bound address, or the first of several.
-    pub fn local_address(&self) -> io::Result<SocketAddr> {
-        self.sockets[0].local_addr()
     }
 
     pub(crate) fn local_addresses(&self) -> io::Result<Vec<SocketAddr>> {
@@ -237,19 +228,8 @@ pub enum ReceiveError {
     Frame(#[from] FrameError),
 }
 
-/// Runs the handshake on an accepted connection.
-pub fn accept_peer(
-    stream: impl Into<Arc<TcpStream>>,
-    ours: &Identity,
-    peers: &[ServerId],
-    history: &dyn PeerHistory,
-) -> Result<Inbound, HandshakeError> {
-    let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
-    Opening::read(stream.into(), None, deadline)?.answer_hello(ours, peers, history)
-}
-
 /// An accepted connection whose first packet has arrived, but has not been looked at.
-pub(crate) struct Opening {
+pub struct Opening {
     stream: Arc<TcpStream>,
     session: Option<TlsSession>,
     packet: Packet,
@@ -258,7 +238,7 @@ pub(crate) struct Opening {
 
 impl Opening {
     /// Runs the TLS handshake if there is to be one, and reads the first packet.
-    pub(crate) fn receive(
+    pub fn receive(
         stream: Arc<TcpStream>,
         tls: Option<&PeerTls>,
     ) -> Result<Opening, HandshakeError> {
@@ -321,7 +301,7 @@ impl Opening {
     }
 
     /// Completes the handshake.
-    pub(crate) fn answer_hello(
+    pub fn answer_hello(
         self,
         ours: &Identity,
         peers: &[ServerId],

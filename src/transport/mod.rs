@@ -16,7 +16,7 @@
 //! a lost message, because Raft and the gateway retry on their own (§5.5).
 
 pub(crate) mod bind;
-mod channel;
+pub(crate) mod channel;
 pub mod dial;
 mod fragments;
 pub mod frame;
@@ -30,6 +30,3 @@ pub mod socket;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tls;
-
-#[doc(hidden)]
-pub use crate::compat::transport::*;

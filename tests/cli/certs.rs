@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
-use raft_server::tls::issue::{Authority, days};
-use raft_server::tls::{CertificateInfo, PeerName, pem};
+use raft_server::internals::transport::tls::issue::{Authority, days};
+use raft_server::internals::transport::tls::{CertificateInfo, PeerName, pem};
 use tempfile::TempDir;
 
 use crate::support::{raft_server, run};

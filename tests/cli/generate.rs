@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use raft_server::config::ClusterFile;
+use raft_server::internals::config::ClusterConfig;
 
 use crate::support::{raft_server, run};
 
@@ -13,13 +13,13 @@ fn generate(arguments: &[&str]) -> String {
     stdout
 }
 
-fn parse(text: &str) -> ClusterFile {
-    let file = ClusterFile::parse(text, Path::new("cluster.toml")).expect("a valid file");
+fn parse(text: &str) -> ClusterConfig {
+    let file = ClusterConfig::parse(text, Path::new("cluster.toml")).expect("a valid file");
     file.check_not_placeholder().expect("a cluster id of its own");
     file
 }
 
-fn config_map(manifest: &str) -> ClusterFile {
+fn config_map(manifest: &str) -> ClusterConfig {
     let (_, config) = manifest.split_once("cluster.toml: |\n").expect("a ConfigMap");
     parse(config.split("\n---").next().expect("its end"))
 }
@@ -141,7 +141,7 @@ fn the_entry_point_of_a_compose_file_turns_the_password_variables_into_a_setting
         shell.args(["-ec", &script, "true"]).env("CLUSTER_TOML", format!("{config}{own_lines}"));
         shell.env_remove("RAFT_PASSWORD").envs(variable.split_once('='));
         assert_eq!(run(shell.env("RAFT_SERVER_CONFIG", &path)).0, Some(0));
-        ClusterFile::load(&path).expect("a valid file").auth.password_file
+        ClusterConfig::load(&path).expect("a valid file").auth.password_file
     };
     for (own_lines, expected) in [
         ("[auth]\npassword_file = '/own'", "/own"),

@@ -5,8 +5,8 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use raft_server::limits::LOG_LINES_MAX;
-use raft_server::observe::logger;
+use raft_server::internals::config::limits::LOG_LINES_MAX;
+use raft_server::internals::node::logging::logger;
 
 /// Set in the child.
 const CHILD: &str = "JSON_LOGGER_TEST_CHILD";

@@ -6,8 +6,8 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use raft_server::limits::LOG_LINES_MAX;
-use raft_server::observe::logger;
+use raft_server::internals::config::limits::LOG_LINES_MAX;
+use raft_server::internals::node::logging::logger;
 
 /// Set in the child.
 const CHILD: &str = "LOGGER_TEST_CHILD";

@@ -9,9 +9,9 @@ use std::process::{Child, ChildStdout, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_server::config::read_password;
-use raft_server::connector::{Connector, Login};
-use raft_server::tls;
+use raft_server::internals::cli::client::{Connector, Login};
+use raft_server::internals::config::read_password;
+use raft_server::internals::transport::tls;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::run_cluster::script_in;

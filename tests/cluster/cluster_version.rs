@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use raft_server::storage::directory::read_identity;
+use raft_server::internals::storage::directory::read_identity;
 
 use crate::support::{
     Cluster, Connection, REPLY_TIMEOUT, finish, says, succeed, text, tool, wait_for,

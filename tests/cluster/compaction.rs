@@ -4,11 +4,11 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use raft_server::kv::StateMachine;
+use raft_server::internals::kv::StateMachine;
+use raft_server::internals::storage::disk::RealDisk;
+use raft_server::internals::storage::snapshot::{self, Snapshots, file_name};
+use raft_server::internals::storage::state_file;
 use raft_server::raft::types::{EntryId, Index, Term};
-use raft_server::state_file;
-use raft_server::storage::disk::RealDisk;
-use raft_server::storage::snapshot::{self, Snapshots, file_name};
 use rustix::process::Signal;
 
 use crate::support::{
@@ -301,7 +301,7 @@ fn falsify_snapshot(cluster: &Cluster, id: usize) {
     let (id, membership) = (file.id(), file.header().membership.clone());
     let mut state = StateMachine::default();
     for index in 1..=id.last.index.0 {
-        state.apply_noop(index, id.stamp.0, &mut Vec::new());
+        state.apply_leader_entry(index, id.stamp.0, None, &mut Vec::new());
     }
     fs::remove_file(file.path()).expect("a writable directory");
     state_file::save(&snapshots, &cluster.id, membership, id, &state).expect("write the snapshot");

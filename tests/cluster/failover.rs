@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use raft_server::sim::linearizability::Operation;
+use raft_server::internals::sim::linearizability::Operation;
 use rustix::process::Signal;
 
 use crate::support::{Cluster, LEADER_TIMEOUT, Load, let_load_run, retry_if_slow, wait_for, wide};

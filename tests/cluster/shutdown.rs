@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use raft_server::internals::server::gateway::message::MessageBatch;
+use raft_server::internals::transport::dial::{CONNECT_TIMEOUT, Dialler};
+use raft_server::internals::transport::handshake::{Identity, PeerHistory, Run};
+use raft_server::internals::transport::link::{PeerLink, Sent};
 use raft_server::raft::message::{AppendEntries, HeartbeatSeq, Message};
 use raft_server::raft::types::{Entry, EntryId, Index, Payload, ServerId, Term, Timestamp};
-use raft_server::transport::dial::{CONNECT_TIMEOUT, dial};
-use raft_server::transport::frame::Frame;
-use raft_server::transport::handshake::{Identity, PeerHistory, Run};
-use raft_server::transport::link::{PeerLink, Sent};
 use rustix::process::Signal;
 
 use crate::support::{Cluster, Connection, LEADER_TIMEOUT, Load, let_load_run, wait_for};
@@ -128,11 +128,13 @@ fn a_panic_in_one_thread_exits_the_process() {
         has_joined: false,
     };
     let address = cluster.peer_address(1);
-    let dialled = wait_for("the server accepts peers", LEADER_TIMEOUT, || {
-        dial(&address, None, CONNECT_TIMEOUT, &faulty_peer, ServerId(1), &NoKnownPeers).ok()
+    let dialler =
+        Dialler { ours: &faulty_peer, peer: ServerId(1), timeout: CONNECT_TIMEOUT, tls: None };
+    let (dialled, _) = wait_for("the server accepts peers", LEADER_TIMEOUT, || {
+        dialler.dial(&address, None, &NoKnownPeers).ok()
     });
     let link = PeerLink::default();
-    link.install(dialled);
+    link.install(dialled.stream, None);
     for term in [Term(49), Term(50)] {
         let entry = Entry {
             id: EntryId::new(term, Index(1)),
@@ -146,8 +148,12 @@ fn a_panic_in_one_thread_exits_the_process() {
             leader_commit: Index::ZERO,
             round: HeartbeatSeq(0),
         };
-        let frame = Frame { raft: vec![Message::AppendEntries(message)], gateway: Vec::new() };
-        assert!(matches!(link.lock_if_up().expect("a connected link").send(&frame), Sent::All));
+        let frame =
+            MessageBatch { raft: vec![Message::AppendEntries(message)], gateway: Vec::new() };
+        assert!(matches!(
+            link.lock_if_up().expect("a connected link").send_batch(&frame),
+            Sent::All
+        ));
     }
     assert_eq!(cluster.wait_exit(1, LEADER_TIMEOUT).code(), Some(1));
     let message = cluster.log_text(1);

@@ -12,9 +12,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use parking_lot::Mutex;
-use raft_server::lab::Rule;
-use raft_server::sim::lab::{Hit, find};
-use raft_server::sim::{Options, run_seed};
+use raft_server::internals::lab::Rule;
+use raft_server::internals::sim::lab::{Hit, find};
+use raft_server::internals::sim::run::run_seed;
+use raft_server::sim::Options;
 
 /// Every mutant must be detected within this many seeds.
 const SEEDS_MAX: u64 = 2_000;

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use raft_server::lab::Rule;
+use raft_server::internals::lab::Rule;
 use serde_json::Value;
 
 /// This mutant is caught within a few hundred steps, so minimizing its faults takes no time.

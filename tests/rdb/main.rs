@@ -1,12 +1,4 @@
 //! The RDB codec against the files and payloads of real servers, in `tests/data/formats/rdb`.
-//!
-//! The module is private and uses no other, so this binary and `rdb_fuzz` compile their own copies.
-
-#[allow(dead_code, unused_imports)]
-#[path = "../../src/kv"]
-mod kv {
-    pub mod rdb;
-}
 
 mod fixtures;
 
@@ -16,7 +8,7 @@ use std::io::Cursor;
 use std::process::Command;
 
 use fixtures::{Fixture, NAMES};
-use kv::rdb::{
+use raft_server::internals::kv::rdb::{
     self, Allowance, Error, Item, Reader, Record, Value, Writer, decode_dump, encode_dump,
 };
 

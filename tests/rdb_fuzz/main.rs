@@ -8,12 +8,6 @@
 //! This binary has a single test because the allocator counts for the whole process, so no other
 //! test may allocate concurrently.
 
-#[allow(dead_code, unused_imports)]
-#[path = "../../src/kv"]
-mod kv {
-    pub mod rdb;
-}
-
 #[allow(dead_code)]
 #[path = "../rdb/fixtures.rs"]
 mod fixtures;
@@ -26,7 +20,9 @@ use peak_alloc::PeakAlloc;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use fixtures::{Fixture, NAMES};
-use kv::rdb::{Allowance, Error, Item, Reader, Value, decode_dump, encode_dump};
+use raft_server::internals::kv::rdb::{
+    Allowance, Error, Item, Reader, Value, decode_dump, encode_dump,
+};
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;

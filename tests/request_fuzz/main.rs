@@ -10,14 +10,18 @@
 
 mod rights;
 
-use std::hint::black_box;
 use std::sync::Arc;
 
 use fastrand::Rng;
 use peak_alloc::PeakAlloc;
-use raft_server::kv::command::{Bytes, Change};
-use raft_server::node::Scripts;
-use raft_server::protocol::{ClientRequest, Limits, Protocol, Reply, Session, Step};
+use raft_server::internals::kv::bytes::Bytes;
+use raft_server::internals::kv::cluster::ClusterVersion;
+use raft_server::internals::kv::reply::Reply;
+use raft_server::internals::kv::store::Change;
+use raft_server::internals::node::ext::scripts::cache::Scripts;
+use raft_server::internals::protocol::session::Step;
+use raft_server::internals::protocol::types::ClientRequest;
+use raft_server::internals::protocol::{Limits, Protocol, Session};
 
 use rights::Login;
 
@@ -212,6 +216,7 @@ fn run_session(
 ) {
     let limits = Limits { transaction_commands: 3, ..Limits::default() };
     let mut session = Session::new(1, String::new(), limits, Arc::new(Scripts::default()));
+    session.set_cluster_version(ClusterVersion::LATEST);
     login.start(&mut session);
     let mut rest = bytes;
     while !rest.is_empty() {
@@ -223,22 +228,24 @@ fn run_session(
             _ => session.push(piece),
         }
         rest = after;
-        while let Some(incoming) = session.next() {
+        while let Some(incoming) = session.next_request(|_| ()) {
             match incoming.step {
-                Step::Reply(reply) => incoming.protocol.encode(&reply, encoded),
+                Step::Reply(reply) => incoming.protocol.encode_into(&reply, encoded),
                 Step::Push(all) => {
-                    all.iter().for_each(|push| incoming.protocol.encode_push(push, encoded));
+                    all.iter().for_each(|push| incoming.protocol.encode_push_into(push, encoded));
                 }
                 Step::Close(reason) => reason.encode_message(incoming.protocol, encoded),
                 Step::Execute(request) => {
                     encoded.extend_from_slice(b"request\n");
-                    if let ClientRequest::Watch { keys, .. } = &request {
-                        session.complete_watch(Some((1, vec![true; keys.len()])));
+                    match &request {
+                        ClientRequest::Watch { keys, .. } => {
+                            session.complete_watch(Some((1, vec![true; keys.len()])));
+                        }
+                        ClientRequest::Select(database) => session.complete_select(Some(*database)),
+                        _ => {}
                     }
                     login.handle(&mut session, &request, incoming.filter.is_some());
-                    black_box(request.bytes());
                 }
-                other => panic!("unexpected step {other:?}"),
             }
             // A received byte is held at most twice (while the buffer grows), or as part of an
             // argument.
@@ -247,7 +254,7 @@ fn run_session(
         session.reclaim_buffer(&mut lent);
         assert!(lent.is_empty());
     }
-    if let Some(incoming) = session.finish() {
+    if let Some(incoming) = session.end_input() {
         assert!(matches!(incoming.step, Step::Close(_)));
     }
 }
@@ -335,7 +342,7 @@ fn check_declared_lengths() {
     let change = Change { index: 1, key: Bytes::from(value), value: None };
     for protocol in [Protocol::Resp2, Protocol::Resp3] {
         let mut encoded = Vec::new();
-        protocol.encode(&Reply::Change(change.clone()), &mut encoded);
+        protocol.encode_into(&Reply::Change(Box::new(change.clone())), &mut encoded);
         assert!(encoded.len() < change.key.len() + 64);
     }
 }

@@ -2,10 +2,11 @@
 
 use std::sync::{Arc, LazyLock};
 
-use raft_server::kv::command::{Operation, Query, Write};
-use raft_server::kv::users::{KeyPattern, Rule, User};
-use raft_server::protocol::acl::Rights;
-use raft_server::protocol::{ClientRequest, Introspection, Session};
+use raft_server::internals::kv::request::{Action, Query, Statement};
+use raft_server::internals::kv::users::{KeyPattern, Rule, User};
+use raft_server::internals::protocol::acl::Rights;
+use raft_server::internals::protocol::types::{ClientRequest, ServerCommand};
+use raft_server::internals::protocol::{Introspection, Session};
 
 /// The only key that the restricted user may access.
 const KEY: &str = "k";
@@ -47,7 +48,7 @@ impl Login {
             ClientRequest::Quit => {}
             ClientRequest::Authenticate { password, .. } => {
                 let is_right = password.as_bytes().len().is_multiple_of(2);
-                session.complete_authentication(is_right.then(|| Arc::clone(&RESTRICTED)));
+                session.complete_login(is_right.then(|| Arc::clone(&RESTRICTED)));
             }
             _ => assert!(
                 session.rights().is_some() && is_within(request, is_filtered),
@@ -62,23 +63,22 @@ fn is_within(request: &ClientRequest, is_filtered: bool) -> bool {
         Query::Scan { .. } | Query::Keys { .. } => is_filtered,
         Query::Range { from, to, .. } => to.as_ref().is_some_and(|to| to <= from),
         Query::Echo { .. } | Query::Acknowledge | Query::Count | Query::AppliedIndex => true,
+        Query::Time => true,
         _ => names_only_own_key(&query.to_string()),
     };
+    let is_statement_within = |statement: &Statement| match &statement.action {
+        Action::Command(command) => names_only_own_key(&command.to_string()),
+        Action::Query(query) => is_query_within(query),
+        // `src/protocol/tests/rights` checks these against an example of each command.
+        Action::Call(_) | Action::Script(_) => true,
+    };
     match request {
-        ClientRequest::Read(query) | ClientRequest::StaleRead(query) => is_query_within(query),
-        ClientRequest::Write(Write::Command(command) | Write::Once { command, .. }) => {
-            names_only_own_key(&command.to_string())
-        }
-        ClientRequest::Write(Write::Transaction { operations, .. }) => {
-            operations.iter().all(|operation| match operation {
-                Operation::Command(command) => names_only_own_key(&command.to_string()),
-                Operation::Query(query) => is_query_within(query),
-            })
-        }
         ClientRequest::Watch { keys, .. } => keys.iter().all(|key| **key == *KEY.as_bytes()),
         ClientRequest::MemoryUsage { key, .. } => **key == *KEY.as_bytes(),
-        ClientRequest::Feed { .. } | ClientRequest::Introspect(Introspection::Log { .. }) => false,
-        _ => true,
+        ClientRequest::Server(
+            ServerCommand::Feed(_) | ServerCommand::Introspect(Introspection::Log { .. }),
+        ) => false,
+        _ => request.statements().iter().all(is_statement_within),
     }
 }
 

@@ -6,9 +6,12 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use raft_server::kv::command::{Bytes, Command, Condition, Outcome};
-use raft_server::sim::Random;
-use raft_server::sim::linearizability::{Action, Operation, Verdict, check, check_within};
+use raft_server::internals::kv::bytes::Bytes;
+use raft_server::internals::kv::request::{Command, Condition};
+use raft_server::internals::sim::base::Random;
+use raft_server::internals::sim::linearizability::{
+    Action, Operation, Outcome, Verdict, check, check_within,
+};
 
 fn bytes(text: &str) -> Bytes {
     Bytes::from(text.as_bytes().to_vec())
@@ -341,12 +344,12 @@ fn an_unknown_outcome_stays_open() {
 fn multi_key_commands_are_checked_per_key() {
     let pairs = vec![(bytes("a"), bytes("1")), (bytes("b"), bytes("2")), (bytes("a"), bytes("3"))];
     let command = Command::SetMany { pairs, if_absent: false };
-    let mut history = Operation::of_command(1, &command, (0, Some(1)), Some(&Outcome::Done));
+    let mut history = Operation::per_key(1, &command, (0, Some(1)), Some(&Outcome::Done));
     assert_eq!(history.len(), 2);
     let keys = vec![bytes("a"), bytes("b"), bytes("c")];
     let delete = Command::Delete { keys };
     let sum = Outcome::Integer(2);
-    history.extend(Operation::of_command(1, &delete, (2, Some(3)), Some(&sum)));
+    history.extend(Operation::per_key(1, &delete, (2, Some(3)), Some(&sum)));
     let get = |key, outcome| Operation { key, ..done(2, (4, 5), Action::Get, outcome) };
     history.push(get(bytes("a"), Outcome::Nothing));
     check(&history).expect_linearizable();

@@ -1,7 +1,8 @@
 //! Recordings of simulated runs.
 
-use raft_server::sim::plan::bootstrap_seed;
-use raft_server::sim::{Options, record, record_minimized, run, run_seed};
+use raft_server::internals::sim::plan::bootstrap_seed;
+use raft_server::internals::sim::run::{record, record_minimized, run_seed};
+use raft_server::sim::{Options, run};
 use serde_json::{Value, json};
 
 fn events(recording: &Value) -> impl Iterator<Item = &Value> {

@@ -3,8 +3,11 @@
 //! `SIM_SEEDS` sets the number of seeds and `SIM_FIRST` the first one. `RAFT_TEST_WIDE=1` runs
 //! thousands.
 
-use raft_server::sim::plan::{bootstrap_seed, lease_seed};
-use raft_server::sim::{Kinds, Options, Stats, run, run_seed};
+use raft_server::internals::sim::base::Stats;
+use raft_server::internals::sim::nemesis::Kinds;
+use raft_server::internals::sim::plan::{bootstrap_seed, lease_seed};
+use raft_server::internals::sim::run::run_seed;
+use raft_server::sim::{Options, run};
 
 fn env_number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default)

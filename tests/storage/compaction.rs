@@ -2,19 +2,21 @@
 //! while the segments it covers are removed, and while it replaces the log. Recovery must find no
 //! gap and lose nothing that was acknowledged. Rows of `scenarios.md`: S34–S38, S42.
 
+use raft_server::internals::storage::disk::{
+    Cuts, Disk, Files, MemoryDisk, RecordingDisk, Throttle, Urgency,
+};
+use raft_server::internals::storage::journal::maintenance::{SegmentTask, perform};
+use raft_server::internals::storage::journal::recovery::{self, Recovered};
+use raft_server::internals::storage::journal::reserve::{Reservation, Reserved, Spare};
+use raft_server::internals::storage::journal::{
+    Damage, Journal, JournalError, Options, is_spare, segment_name, segment_number,
+};
+use raft_server::internals::storage::snapshot::{
+    self, Discovered, Header, SnapshotError, SnapshotFile, Snapshots,
+};
 use raft_server::raft::durability::{Write, WriteTicket};
 use raft_server::raft::types::{
     Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
-};
-use raft_server::storage::disk::{Cuts, Disk, Files, MemoryDisk, RecordingDisk, Throttle, Urgency};
-use raft_server::storage::journal::maintenance::{SegmentTask, perform};
-use raft_server::storage::journal::recovery::{self, Recovered};
-use raft_server::storage::journal::reserve::{Reservation, Reserved, Spare};
-use raft_server::storage::journal::{
-    Damage, Journal, JournalError, Options, is_spare, segment_name, segment_number,
-};
-use raft_server::storage::snapshot::{
-    self, Discovered, Header, SnapshotError, SnapshotFile, Snapshots,
 };
 
 /// Segments of two or three batches.

@@ -3,14 +3,14 @@
 //! or zeroed. Recovery must return exactly what was acknowledged, with or without the one write in
 //! flight. Rows of `scenarios.md`: S28, S29, S33–S36, S41–S43.
 
+use raft_server::internals::storage::disk::{Cuts, Disk, Files, RecordingDisk};
+use raft_server::internals::storage::journal::recovery::{self, Recovered};
+use raft_server::internals::storage::journal::reserve::{Reservation, Reserved};
+use raft_server::internals::storage::journal::{Journal, JournalError, Options, segment_name};
 use raft_server::raft::durability::{Write, WriteTicket};
 use raft_server::raft::types::{
     Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
-use raft_server::storage::disk::{Cuts, Disk, Files, RecordingDisk};
-use raft_server::storage::journal::recovery::{self, Recovered};
-use raft_server::storage::journal::reserve::{Reservation, Reserved};
-use raft_server::storage::journal::{Journal, JournalError, Options, segment_name};
 
 /// Segments of two or three batches, so that rotation is frequent.
 const OPTIONS: Options =

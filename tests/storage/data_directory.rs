@@ -6,14 +6,14 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
-use raft_server::raft::durability::{Write, WriteTicket};
-use raft_server::raft::types::{HardState, ServerId, SnapshotId, Term};
-use raft_server::storage::directory::{
+use raft_server::internals::storage::directory::{
     self, DIRECTORY_FORMAT, DataDirectory, DirectoryError, ExpectedIdentity, Identity, KnownPeers,
     PeerIncarnation, init, write_files,
 };
-use raft_server::storage::disk::{Cuts, Disk, Files, MemoryDisk, RecordingDisk};
-use raft_server::storage::journal::{Options, recovery};
+use raft_server::internals::storage::disk::{Cuts, Disk, Files, MemoryDisk, RecordingDisk};
+use raft_server::internals::storage::journal::{Options, recovery};
+use raft_server::raft::durability::{Write, WriteTicket};
+use raft_server::raft::types::{HardState, ServerId, SnapshotId, Term};
 
 fn expected() -> ExpectedIdentity {
     ExpectedIdentity {

@@ -5,14 +5,18 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use raft_server::internals::storage::directory::{
+    DataDirectory, ExpectedIdentity, PeerIncarnation, init,
+};
+use raft_server::internals::storage::disk::{Disk, RealDisk};
+use raft_server::internals::storage::journal::{Journal, Options, recovery};
+use raft_server::internals::storage::snapshot::{
+    self, Discovered, Header, SnapshotFile, Snapshots,
+};
 use raft_server::raft::durability::{Write, WriteTicket};
 use raft_server::raft::types::{
     Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
-use raft_server::storage::directory::{DataDirectory, ExpectedIdentity, PeerIncarnation, init};
-use raft_server::storage::disk::{Disk, RealDisk};
-use raft_server::storage::journal::{Journal, Options, recovery};
-use raft_server::storage::snapshot::{self, Discovered, Header, SnapshotFile, Snapshots};
 
 /// The content of every snapshot.
 const ITEMS: [&[u8]; 3] = [b"one", b"", b"three"];

@@ -8,14 +8,14 @@ use std::io::{self, BufRead};
 use std::rc::Rc;
 
 use proptest::prelude::*;
+use raft_server::internals::storage::disk::{Disk, DiskFile, MemoryDisk};
+use raft_server::internals::storage::journal::recovery::{self, Recovered};
+use raft_server::internals::storage::journal::reserve::{Reservation, Reserved};
+use raft_server::internals::storage::journal::{Journal, JournalError, Options, segment_name};
 use raft_server::raft::durability::{WRITE_OVERHEAD_BYTES, Write, WriteTicket};
 use raft_server::raft::types::{
     Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
-use raft_server::storage::disk::{Disk, DiskFile, MemoryDisk};
-use raft_server::storage::journal::recovery::{self, Recovered};
-use raft_server::storage::journal::reserve::{Reservation, Reserved};
-use raft_server::storage::journal::{Journal, JournalError, Options, segment_name};
 
 const OPTIONS: Options =
     Options { journal_id: 0xFEED, run_id: 7, segment_bytes: 240, restored_at: Index::ZERO };
@@ -210,7 +210,7 @@ fn no_crash_loses_an_acknowledged_write() {
 /// `log verify` must predict the outcome of recovery and change nothing.
 #[test]
 fn the_dump_verdict_predicts_recovery() {
-    use raft_server::storage::journal::dump::{Format, Verdict, dump};
+    use raft_server::internals::storage::journal::dump::{Format, Verdict, dump};
     let (disk, _) = filled();
     let mut text = Vec::new();
     let render = |command: &Command| command.0.escape_ascii().to_string();
@@ -251,7 +251,9 @@ fn a_million_entries_are_read_in_seconds() {
 /// Each batch has 1,000 entries of 256 bytes. Returns the time of reading them.
 fn write_and_read_batches(batches: u64) -> std::time::Duration {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let disk = || raft_server::storage::disk::RealDisk::open(directory.path()).expect("it exists");
+    let disk = || {
+        raft_server::internals::storage::disk::RealDisk::open(directory.path()).expect("it exists")
+    };
     recovery::create(&disk(), 1).expect("no fault is injected");
     let (mut journal, _) =
         recovery::open(disk(), Options::new(1, 1), SnapshotId::NONE).expect("it is new");
@@ -273,7 +275,7 @@ fn write_and_read_batches(batches: u64) -> std::time::Duration {
 /// The error names both format versions.
 #[test]
 fn a_newer_format_is_not_reported_as_corruption() {
-    use raft_server::storage::journal::batch::{self, Header};
+    use raft_server::internals::storage::journal::batch::{self, Header};
     let disk = created();
     let mut bytes = disk.read(&segment_name(1)).expect("in-memory I/O");
     let header = Header::decode(&bytes).expect("it begins with a batch");
@@ -314,7 +316,7 @@ fn a_truncated_journal_is_refused_or_yields_a_prefix() {
 
 /// Appends a batch with valid checksums and an arbitrary payload.
 fn craft(disk: &MemoryDisk, payload: &[u8]) {
-    use raft_server::storage::journal::batch::{self, HEADER_BYTES, Header};
+    use raft_server::internals::storage::journal::batch::{self, HEADER_BYTES, Header};
     let name = segment_name(1);
     let mut bytes = disk.read(&name).expect("in-memory I/O");
     let (mut at, mut last) = (0, None);
@@ -333,8 +335,8 @@ fn craft(disk: &MemoryDisk, payload: &[u8]) {
 /// S98: invalid records with valid checksums cause neither a panic nor a huge allocation.
 #[test]
 fn crafted_records_are_refused() {
+    use raft_server::internals::storage::journal::record::{Record, encode};
     use raft_server::raft::types::NUMBER_MAX;
-    use raft_server::storage::journal::record::{Record, encode};
     let at = |index, term| Entry { id: EntryId::new(Term(term), Index(index)), ..entry(1, 1) };
     let state = |term| {
         Record::HardState(HardState { current_term: Term(term), voted_for: Some(ServerId(1)) })

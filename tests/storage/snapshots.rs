@@ -5,17 +5,17 @@
 use std::io;
 
 use proptest::prelude::*;
-use raft_server::kv::StateMachine;
-use raft_server::limits::SNAPSHOT_ITEM_BYTES_MAX;
-use raft_server::raft::types::{EntryId, Index, ServerId, SnapshotId, Term, Timestamp};
-use raft_server::state_file::{self, StateFileError};
-use raft_server::storage::disk::{
+use raft_server::internals::config::limits::SNAPSHOT_ITEM_BYTES_MAX;
+use raft_server::internals::kv::StateMachine;
+use raft_server::internals::storage::disk::{
     Cuts, Disk, DiskReader, Files, MemoryDisk, RealDisk, RecordingDisk, Throttle, Urgency,
 };
-use raft_server::storage::snapshot::format::{self, Kind};
-use raft_server::storage::snapshot::{
+use raft_server::internals::storage::snapshot::format::{self, Kind};
+use raft_server::internals::storage::snapshot::{
     self, Discovered, Header, Options, Reader, SnapshotError, SnapshotFile, Snapshots, file_name,
 };
+use raft_server::internals::storage::state_file::{self, StateFileError};
+use raft_server::raft::types::{EntryId, Index, ServerId, SnapshotId, Term, Timestamp};
 
 const CLUSTER: &str = "c";
 
@@ -319,7 +319,7 @@ fn an_unloadable_snapshot_is_not_published() {
     let follower = MemoryDisk::new();
     let (snapshots, _) = open(follower.clone());
     let mut state = StateMachine::default();
-    (1..=5).for_each(|index| state.apply_noop(index, 7 * index, &mut Vec::new()));
+    (1..=5).for_each(|index| state.apply_leader_entry(index, 7 * index, None, &mut Vec::new()));
     let before = state_file::save(&snapshots, CLUSTER, vec![ServerId(1)], id(5, 1), &state);
     let before = before.expect("no fault is injected").id();
     let mut receiver = snapshots.receive(id(9, 2), bytes.len() as u64).expect("in-memory I/O");

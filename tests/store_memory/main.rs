@@ -4,11 +4,13 @@
 //! test may allocate concurrently.
 
 use peak_alloc::PeakAlloc;
-use raft_server::kv::command::{
-    Bytes, Command, Condition, Deadline, Expiry, RequestId, SetReply, Write,
+use raft_server::internals::kv::StateMachine;
+use raft_server::internals::kv::bytes::Bytes;
+use raft_server::internals::kv::request::{
+    Action, Command, Condition, Deadline, Expiry, Proposal, RequestId, SetReply, Statement,
+    encoding,
 };
-use raft_server::kv::snapshot::{self, Restore};
-use raft_server::kv::{StateMachine, encoding};
+use raft_server::internals::kv::snapshot::{self, Restore};
 
 #[global_allocator]
 static ALLOCATOR: PeakAlloc = PeakAlloc;
@@ -22,9 +24,10 @@ fn key(number: usize) -> Bytes {
 
 fn apply(machine: &mut StateMachine, command: Command) {
     let index = machine.applied_index() + 1;
-    let mut bytes = encoding::encode(&Write::from(command));
+    let write = Proposal::Single(Statement::in_first(Action::Command(command)));
+    let mut bytes = encoding::encode(&write, 0);
     encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, index);
-    machine.apply(index, 1, &bytes, &mut Vec::new());
+    machine.apply_body(index, 1, encoding::decode(&bytes).expect("a valid entry"), &mut Vec::new());
 }
 
 fn restored(machine: &StateMachine) -> StateMachine {

@@ -87,7 +87,7 @@ fn every_recommended_command_is_parsed_and_has_a_test() {
     let subcommands = Vec::from_iter(listed.map_while(|line| line.split_whitespace().next()));
     let mut found = BTreeMap::new();
     for (file, text) in [".rs", ".yml", ".service"].into_iter().flat_map(|it| files("src", it)) {
-        if !is_for_tests(&file) && !file.starts_with("src/compat") {
+        if !is_for_tests(&file) {
             let text = visible_text(&file, &text);
             let commands = commands(&text, &subcommands).into_iter();
             found.extend(commands.map(|it| (it.to_owned(), file.display().to_string())));

@@ -1,6 +1,6 @@
 //! The dashboard's files are all compiled in, and load nothing from outside.
 
-use raft_server::dashboard::assets::FILES;
+use raft_server::internals::dashboard::assets::FILES;
 
 use crate::source::{assert_none, files};
 

@@ -103,7 +103,7 @@ const LAYERS: [(&str, &[&str]); 35] = [
             "config::small_file",
         ],
     ),
-    ("compat", &["*"]),
+    ("internals", &["*"]),
     ("cli", &["*"]),
     ("cli::bench::command", &["*"]),
     ("cli::client::blocking", &["cli::client", "cli::exit"]),
@@ -122,8 +122,7 @@ fn allowed(module: &str, path: &str) -> bool {
     let target = layer_of(path).map_or(path, |(target, _)| target);
     // An edge to a layer does not extend to the layers inside it.
     let leads_there = |edge: &str| is_within(path, edge) && is_within(edge, target);
-    // `adapters.rs` checks the uses of `compat`.
-    [layer, "config::limits", "config::naming", "config::times", "compat"].contains(&target)
+    [layer, "config::limits", "config::naming", "config::times"].contains(&target)
         || edges.iter().any(|edge| *edge == "*" || leads_there(edge))
 }
 

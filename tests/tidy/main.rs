@@ -1,7 +1,6 @@
 //! Rules about the repository that a test can check: structure, purity and documentation.
 //! They are static checks, which `cargo test --test tidy` runs, and plain `cargo test` does not.
 
-mod adapters;
 mod advice;
 mod assets;
 mod cycles;
@@ -10,8 +9,6 @@ mod figure_2;
 mod layers;
 mod layout;
 mod manual;
-mod names;
-mod public_paths;
 mod purity;
 mod scenarios;
 mod settings;

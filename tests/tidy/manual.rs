@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use raft_server::lab::Rule;
-use raft_server::protocol::commands::COMMANDS;
+use raft_server::internals::lab::Rule;
+use raft_server::internals::protocol::commands::table::listed as listed_commands;
 
 use crate::source::{assert_none, files, read, root};
 
@@ -147,9 +147,8 @@ fn the_command_reference_matches_the_command_table() {
     let page = read("src/docs/use/command-reference.md");
     let cells = page.lines().filter_map(|row| row.strip_prefix("| `")?.split('`').next());
     let listed: BTreeSet<String> = cells.map(|syntax| syntax.replace("\\|", "|")).collect();
-    let table: BTreeSet<String> = COMMANDS
-        .iter()
-        .map(|command| format!("{} {}", command.name, command.arguments).trim_end().to_owned())
+    let table: BTreeSet<String> = listed_commands()
+        .map(|command| format!("{} {}", command.name, command.usage).trim_end().to_owned())
         .collect();
     let missing = table.difference(&listed).map(|it| format!("the reference lacks `{it}`"));
     let unknown = listed.difference(&table).map(|it| format!("the table has no `{it}`"));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{env, fs, process};
 
-use raft_server::config::{ClusterFile, Overrides, effective};
+use raft_server::internals::config::{ClusterConfig, ConfigOverrides, ServerConfig};
 
 use crate::source::{assert_none, read};
 
@@ -25,7 +25,7 @@ fn documented() -> BTreeMap<String, Option<String>> {
 
 /// The keys that the parser offers instead of the unknown one in `text`.
 fn valid_keys(text: &str) -> Vec<String> {
-    let error = ClusterFile::parse(text, Path::new("cluster.toml")).expect_err("an unknown key");
+    let error = ClusterConfig::parse(text, Path::new("cluster.toml")).expect_err("an unknown key");
     let error = error.to_string();
     let (_, keys) = error.split_once("valid keys: ").unwrap_or_else(|| panic!("{error}"));
     keys.split(", ").map(str::to_owned).collect()
@@ -35,8 +35,8 @@ fn valid_keys(text: &str) -> Vec<String> {
 fn in_force(lines: &str) -> BTreeMap<String, String> {
     let path = env::temp_dir().join(format!("raft-server-settings-{}.toml", process::id()));
     fs::write(&path, format!("{CLUSTER}{lines}{SERVER}")).expect("a temporary file");
-    let flags = Overrides { config: Some(path.clone()), ..Overrides::default() };
-    let config = effective(&flags, &Overrides::default(), true);
+    let flags = ConfigOverrides { config: Some(path.clone()), ..ConfigOverrides::default() };
+    let config = ServerConfig::load(&flags, &ConfigOverrides::default(), true, &|_, _| None);
     fs::remove_file(path).expect("our own file");
     let settings = config.unwrap_or_else(|error| panic!("{error}")).settings().into_iter();
     settings.map(|(section, key, value)| (format!("{section}.{key}"), value)).collect()

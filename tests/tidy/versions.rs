@@ -2,14 +2,13 @@
 
 use crate::source::{assert_none, shipped_code};
 
-/// The table of rules, the definition of the versions, the codecs and the released API.
-const EXEMPT: [&str; 6] = [
+/// The table of rules, the definition of the versions, and the codecs.
+const EXEMPT: [&str; 5] = [
     "src/kv/cluster/since.rs",
     "src/kv/cluster.rs",
     "src/kv/request/encoding",
     "src/kv/request/encoding.rs",
     "src/kv/snapshot",
-    "src/compat",
 ];
 
 /// The starts of lines that decide nothing at run time: the simulator's list of old binaries, and

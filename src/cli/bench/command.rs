@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use super::{BenchOptions, Commands, Progress, Protocol, RunError, To, Until};
+use super::{BenchError, BenchOptions, Commands, Progress, Protocol, To, Until};
 use crate::cli::bench;
 use crate::config::parse_duration;
 use clap::Args;
@@ -160,7 +160,7 @@ pub fn run(arguments: &BenchArguments) -> Result<i32, Failure> {
     };
     let report =
         bench::measure(&options, &connector, &stop, &mut on_progress).map_err(|error| {
-            let code = if matches!(error, RunError::Denied(_)) { DENIED } else { FAILED };
+            let code = if matches!(error, BenchError::Denied(_)) { DENIED } else { FAILED };
             Failure::new(code, error.to_string())
         })?;
     let text = if arguments.json { report.to_json() } else { report.to_string() };

@@ -10,20 +10,13 @@ pub const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A run with a fixed number of requests fails if none completes for this long.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why a run produced no report. It wraps [`BenchError`], which is released and cannot grow.
+/// Why a run produced no report. `said` describes the reply of each server, and `trouble` counts
+/// the failures.
 #[derive(Debug, Error)]
-#[non_exhaustive]
-pub enum RunError {
+pub enum BenchError {
     /// TLS or authentication failed, or the user lacks a right. The text names the server.
     #[error("{0}")]
     Denied(String),
-    #[error(transparent)]
-    Other(#[from] BenchError),
-}
-
-/// In these variants, `said` describes the reply of each server, and `trouble` counts the failures.
-#[derive(Debug, Error)]
-pub enum BenchError {
     #[error("{address}: {reason}")]
     Address { address: String, reason: String },
     #[error("none of {addresses} can be reached: {reason}")]

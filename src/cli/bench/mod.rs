@@ -39,7 +39,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 pub use driver::Progress;
-pub use error::{BenchError, RunError};
+pub use error::BenchError;
 pub(crate) use options::BenchOptions;
 pub use options::{Commands, FILL_PIPELINE_MIN, To, Until};
 pub use report::Report;
@@ -61,14 +61,14 @@ pub(crate) fn measure(
     connector: &Connector,
     stop: &AtomicBool,
     on_progress: &mut dyn FnMut(&Progress),
-) -> Result<Report, RunError> {
+) -> Result<Report, BenchError> {
     raise_descriptor_limit(options.clients)?;
     let targets = Targets::resolve(&options.addresses, connector, options.to)?;
     let mut run_phase = |options: &BenchOptions, phase: Phase| {
         let stats = Driver::new(options, phase, &targets, stop)?.run(on_progress)?;
         if stats.succeeded() == 0 {
             let trouble = stats.failures.to_string();
-            return Err(RunError::Other(BenchError::NothingDone { trouble }));
+            return Err(BenchError::NothingDone { trouble });
         }
         Ok(stats)
     };

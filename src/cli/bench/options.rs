@@ -57,7 +57,6 @@ impl BenchOptions {
 /// The commands for writes and for reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Commands {
     /// SET; GET
     #[default]

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::error::{BenchError, LEADER_TIMEOUT, RunError};
+use super::error::{BenchError, LEADER_TIMEOUT};
 use super::options::To;
 use crate::cli::client::servers::{Query, Servers};
 use crate::cli::client::{Connector, blocking};
@@ -79,8 +79,8 @@ impl Targets {
     pub fn with_leader_tracking<T>(
         &self,
         stop: &AtomicBool,
-        body: impl FnOnce() -> Result<T, RunError>,
-    ) -> Result<T, RunError> {
+        body: impl FnOnce() -> Result<T, BenchError>,
+    ) -> Result<T, BenchError> {
         if self.to == To::Spread {
             return body();
         }
@@ -103,20 +103,20 @@ impl Targets {
     }
 
     /// An election may be in progress, so this retries, unless no address supports STATUS.
-    fn wait_for_leader(&self, servers: &mut Servers, stop: &AtomicBool) -> Result<(), RunError> {
+    fn wait_for_leader(&self, servers: &mut Servers, stop: &AtomicBool) -> Result<(), BenchError> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         while !self.find_leader(servers) {
             if stop.load(Ordering::Relaxed) {
-                return Err(BenchError::Stopped.into());
+                return Err(BenchError::Stopped);
             }
             if let Some(server) = servers.all.iter().find(|server| server.is_denied()) {
-                return Err(RunError::Denied(server.describe()));
+                return Err(BenchError::Denied(server.describe()));
             }
             if servers.all.iter().all(|server| server.error.is_some()) {
-                return Err(BenchError::NoStatus { said: servers.describe() }.into());
+                return Err(BenchError::NoStatus { said: servers.describe() });
             }
             if Instant::now() >= deadline {
-                return Err(BenchError::NoLeader { said: servers.describe() }.into());
+                return Err(BenchError::NoLeader { said: servers.describe() });
             }
             thread::sleep(Duration::from_millis(50));
         }

@@ -54,11 +54,6 @@ impl ErrorClass {
 }
 
 impl Protocol {
-    /// Writes a SET up to its value. The caller appends the value and calls [`Protocol::end_set`].
-    pub fn begin_set(self, key: &[u8], value_bytes: usize, output: &mut Vec<u8>) {
-        self.begin_request(&[b"SET", key], Some(value_bytes), output);
-    }
-
     /// Writes a request up to its terminator, or up to its value if it has one. Nothing is escaped,
     /// so no word may contain `"` or `\`.
     pub(super) fn begin_request(
@@ -101,11 +96,6 @@ impl Protocol {
     /// Writes the terminator of a SET, or of any other request.
     pub fn end_set(self, output: &mut Vec<u8>) {
         output.extend_from_slice(if self == Protocol::Resp { b"\r\n" } else { b"\n" });
-    }
-
-    pub fn get(self, key: &[u8], output: &mut Vec<u8>) {
-        self.begin_request(&[b"GET", key], None, output);
-        self.end_set(output);
     }
 
     /// Parses the first reply in `bytes`. Returns its length and the reply, or `None` if it is
@@ -186,18 +176,20 @@ mod tests {
     #[test]
     fn requests_are_encoded_for_each_protocol() {
         let mut bytes = Vec::new();
-        Protocol::Resp.begin_set(b"k10", 2, &mut bytes);
+        Protocol::Resp.begin_request(&[b"SET", b"k10"], Some(2), &mut bytes);
         bytes.extend_from_slice(b"ab");
         Protocol::Resp.end_set(&mut bytes);
-        Protocol::Resp.get(b"k10", &mut bytes);
+        Protocol::Resp.begin_request(&[b"GET", b"k10"], None, &mut bytes);
+        Protocol::Resp.end_set(&mut bytes);
         let expected =
             "*3\r\n$3\r\nSET\r\n$3\r\nk10\r\n$2\r\nab\r\n*2\r\n$3\r\nGET\r\n$3\r\nk10\r\n";
         assert_eq!(String::from_utf8_lossy(&bytes), expected);
         bytes.clear();
-        Protocol::Line.begin_set(b"k10", 2, &mut bytes);
+        Protocol::Line.begin_request(&[b"SET", b"k10"], Some(2), &mut bytes);
         bytes.extend_from_slice(b"ab");
         Protocol::Line.end_set(&mut bytes);
-        Protocol::Line.get(b"k10", &mut bytes);
+        Protocol::Line.begin_request(&[b"GET", b"k10"], None, &mut bytes);
+        Protocol::Line.end_set(&mut bytes);
         assert_eq!(String::from_utf8_lossy(&bytes), "SET k10 ab\nGET k10\n");
     }
 

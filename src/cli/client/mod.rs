@@ -45,7 +45,6 @@ pub(crate) use stream::is_closed;
 pub(crate) const AUTH_TIMEOUT: Duration = Duration::from_secs(6);
 
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Login {
     user: String,
     password: Password,
@@ -80,7 +79,6 @@ impl Login {
 
 /// What a client does on each new connection. The default is plain text without AUTH.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Connector {
     /// The trusted CAs, and the client's own certificate.
     pub tls: Option<Arc<ClientConfig>>,

@@ -64,7 +64,6 @@ impl Remote {
 /// A server has turned this client away. Any read can find that out, so the value is carried inside
 /// an [`io::Error`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Rejection {
     /// TLS or authentication failed, or the user lacks a right. A retry would fail too.
     #[error("{0}")]

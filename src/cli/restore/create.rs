@@ -24,7 +24,7 @@ pub fn create(
 ) -> Result<Index, Failure> {
     let Source { header, state, .. } = source;
     let visible_index = state.visible_index();
-    state.reset_for_new_cluster_at(first_index(header, path, expected)?);
+    state.reset_for_new_cluster(first_index(header, path, expected)?);
     if naming::replaces_cluster(&expected.cluster_id) {
         state.keep_visible_index(visible_index);
     }

@@ -31,7 +31,6 @@ pub(in crate::kv) enum Form {
 
 /// An element of a collection of any type.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum Element<'a> {
     /// An element of a list, or a member of a set.
     Plain(&'a [u8]),

@@ -35,7 +35,7 @@ pub(super) use sorted_set::SortedSet;
 pub(super) use stream::{
     Consumer, Cursor, Group, Keep, PENDING_MEMORY_BYTES, Stream, StreamBuilder,
 };
-pub use stream::{Delivery, StreamBlock, StreamCounters, StreamEntry, StreamId, StreamPart};
+pub use stream::{Delivery, StreamCounters, StreamEntry, StreamId, StreamPart};
 pub(super) use table::Hash;
 
 use triomphe::Arc;

@@ -62,14 +62,13 @@ pub(crate) use leases::{LockAttempt, LockRequest};
 pub(crate) use range::after_prefix;
 pub(crate) use redelivery::Settlement;
 pub(super) use stream::StreamRead;
-#[doc(hidden)]
-pub use support::excerpt;
 pub(super) use support::float::{format_double, parse_double};
 pub(crate) use support::{
     Arguments, CommandRow, Flag, FlagSet, Keys, ParseLimits, Parsed, Positions, Run, Secrets,
-    Section, Spec, Subcommand, check_length, commands, is,
+    Subcommand, check_length, commands, is,
 };
 pub(super) use support::{
     BLOCK_BYTES, Budget, Failure, READ_COPY_BYTES_MAX, Random, Step, VISITS_PER_MS, finished,
 };
+pub use support::{Section, Spec, excerpt};
 pub(crate) use table::{TABLE, find, form, parse, parse_local_read, takes_job_or_lock};

@@ -5,7 +5,7 @@ use super::format::{CRC, Dialect, kind, opcode};
 use super::{Error, Value, encode, ensure};
 
 /// The value must be valid.
-pub(crate) fn encode_dump(value: &Value) -> Vec<u8> {
+pub fn encode_dump(value: &Value) -> Vec<u8> {
     let (kind, version) = encode::kind_and_version(value);
     let mut payload = vec![kind];
     encode::value(&mut payload, value);
@@ -16,7 +16,7 @@ pub(crate) fn encode_dump(value: &Value) -> Vec<u8> {
 }
 
 /// An upper bound on the total length of the strings in a payload, without decoding it.
-pub(crate) fn expanded_bytes_max(payload: &[u8]) -> u64 {
+pub fn expanded_bytes_max(payload: &[u8]) -> u64 {
     let bytes = payload.len() as u64 * decode::EXPANSION_MAX;
     match payload.first() {
         // At worst, half of it is field names, and half is entries of ten bytes that share them.
@@ -29,7 +29,7 @@ pub(crate) fn expanded_bytes_max(payload: &[u8]) -> u64 {
 }
 
 /// Afterwards `allowance` tells how much was allocated, even if the payload is refused.
-pub(crate) fn decode_dump(payload: &[u8], allowance: &mut Allowance) -> Result<Value, Error> {
+pub fn decode_dump(payload: &[u8], allowance: &mut Allowance) -> Result<Value, Error> {
     let (covered, checksum) = payload.split_last_chunk().ok_or(Error::Checksum)?;
     let (body, version) = covered.split_last_chunk().ok_or(Error::Checksum)?;
     let version = u32::from(u16::from_le_bytes(*version));

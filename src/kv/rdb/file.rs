@@ -18,13 +18,13 @@ const HEADER_BYTES: usize = 9;
 /// Earlier files end without a checksum.
 const FIRST_VERSION_WITH_CHECKSUM: u32 = 5;
 
-pub(crate) fn is_rdb(start: &[u8]) -> bool {
+pub fn is_rdb(start: &[u8]) -> bool {
     start.starts_with(b"REDIS0") || start.starts_with(b"VALKEY")
 }
 
 /// What a file holds.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Item {
+pub enum Item {
     /// A key, which may have expired.
     Record(Record),
     /// A fact about the file or its writer, such as `redis-ver`.
@@ -33,7 +33,7 @@ pub(crate) enum Item {
     Unsupported { database: u64, key: Option<Vec<u8>>, what: String },
 }
 
-pub(crate) struct Reader<R> {
+pub struct Reader<R> {
     input: Input<R>,
     version: u32,
     dialect: Dialect,
@@ -53,7 +53,7 @@ struct Attributes {
 
 impl<R: Read> Reader<R> {
     /// Reads the header. `source` should be buffered.
-    pub(crate) fn new(source: R, value_memory_bytes_max: usize) -> Result<Reader<R>, Error> {
+    pub fn new(source: R, value_memory_bytes_max: usize) -> Result<Reader<R>, Error> {
         let mut input = Input::of_file(source);
         let header: [u8; HEADER_BYTES] = input.array().map_err(|error| match error {
             Error::Truncated => Error::NotRdb,
@@ -76,17 +76,17 @@ impl<R: Read> Reader<R> {
     }
 
     /// The number of bytes consumed.
-    pub(crate) fn offset(&self) -> u64 {
+    pub fn offset(&self) -> u64 {
         self.input.offset()
     }
 
     /// After an error, the key whose value was being read.
-    pub(crate) fn current_key(&self) -> Option<&[u8]> {
+    pub fn current_key(&self) -> Option<&[u8]> {
         self.key.as_deref()
     }
 
     /// Returns `None` at the end. Only then has the checksum been verified.
-    pub(crate) fn next_item(&mut self) -> Result<Option<Item>, Error> {
+    pub fn next_item(&mut self) -> Result<Option<Item>, Error> {
         while !self.has_ended {
             self.input.allowance = Allowance::new(self.value_memory_bytes_max);
             if let Some(item) = self.step()? {
@@ -176,7 +176,7 @@ impl<R: Read> Reader<R> {
 
 /// Writes a file in the oldest version that holds its values. [`finish`](Writer::finish) puts that
 /// version into the header.
-pub(crate) struct Writer<W> {
+pub struct Writer<W> {
     output: W,
     database: Option<u64>,
     bytes: u64,
@@ -189,7 +189,7 @@ fn header(version: u16) -> Vec<u8> {
 }
 
 impl<W: Write + Seek> Writer<W> {
-    pub(crate) fn new(mut output: W) -> io::Result<Writer<W>> {
+    pub fn new(mut output: W) -> io::Result<Writer<W>> {
         let candidates = [VERSION_9, VERSION_10, VERSION_11].map(|version| {
             let mut checksum = CRC.digest();
             checksum.update(&header(version));
@@ -205,7 +205,7 @@ impl<W: Write + Seek> Writer<W> {
     }
 
     /// The value must be valid, and no key may be written twice to one database.
-    pub(crate) fn write(&mut self, record: &Record) -> io::Result<()> {
+    pub fn write(&mut self, record: &Record) -> io::Result<()> {
         let mut bytes = Vec::new();
         if self.database.replace(record.database) != Some(record.database) {
             bytes.push(opcode::SELECT_DATABASE);
@@ -224,12 +224,12 @@ impl<W: Write + Seek> Writer<W> {
     }
 
     /// Whether Redis 5 and 6 can load what has been written so far.
-    pub(crate) fn suits_redis_6(&self) -> bool {
+    pub fn suits_redis_6(&self) -> bool {
         self.candidates.iter().any(|(version, _)| *version == VERSION_9)
     }
 
     /// Ends the file and flushes it, but does not sync it.
-    pub(crate) fn finish(mut self) -> io::Result<W> {
+    pub fn finish(mut self) -> io::Result<W> {
         self.put(&[opcode::END])?;
         let (version, checksum) = self.candidates.remove(0);
         let end = self.output.stream_position()?;

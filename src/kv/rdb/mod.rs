@@ -29,14 +29,14 @@ mod file;
 mod format;
 mod value;
 
-pub(crate) use decode::Allowance;
-pub(crate) use dump::{decode_dump, encode_dump, expanded_bytes_max};
-pub(crate) use file::{Item, Reader, Writer, is_rdb};
-pub(crate) use value::{Consumer, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};
+pub use decode::Allowance;
+pub use dump::{decode_dump, encode_dump, expanded_bytes_max};
+pub use file::{Item, Reader, Writer, is_rdb};
+pub use value::{Consumer, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};
 
 /// Why a file or a payload was not decoded.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error(transparent)]
     Io(std::io::Error),
     #[error("it does not start like an RDB file")]

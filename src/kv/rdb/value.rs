@@ -7,16 +7,16 @@ use super::format::PADDED_ELEMENT_BYTES;
 
 /// A key of a database.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Record {
-    pub(crate) database: u64,
-    pub(crate) key: Vec<u8>,
+pub struct Record {
+    pub database: u64,
+    pub key: Vec<u8>,
     /// In Unix milliseconds, like all times here.
-    pub(crate) expires_at_ms: Option<i64>,
-    pub(crate) value: Value,
+    pub expires_at_ms: Option<i64>,
+    pub value: Value,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Value {
+pub enum Value {
     String(Vec<u8>),
     List(Vec<Vec<u8>>),
     Set(Vec<Vec<u8>>),
@@ -28,59 +28,59 @@ pub(crate) enum Value {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct StreamId {
-    pub(crate) ms: u64,
-    pub(crate) sequence: u64,
+pub struct StreamId {
+    pub ms: u64,
+    pub sequence: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Stream {
+pub struct Stream {
     /// In the order of their ids.
-    pub(crate) entries: Vec<StreamEntry>,
-    pub(crate) last_id: StreamId,
-    pub(crate) entries_added: u64,
-    pub(crate) max_deleted_id: StreamId,
-    pub(crate) groups: Vec<Group>,
+    pub entries: Vec<StreamEntry>,
+    pub last_id: StreamId,
+    pub entries_added: u64,
+    pub max_deleted_id: StreamId,
+    pub groups: Vec<Group>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct StreamEntry {
-    pub(crate) id: StreamId,
-    pub(crate) fields: Vec<(Vec<u8>, Vec<u8>)>,
+pub struct StreamEntry {
+    pub id: StreamId,
+    pub fields: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Group {
-    pub(crate) name: Vec<u8>,
-    pub(crate) last_id: StreamId,
-    pub(crate) entries_read: Option<u64>,
-    pub(crate) consumers: Vec<Consumer>,
+pub struct Group {
+    pub name: Vec<u8>,
+    pub last_id: StreamId,
+    pub entries_read: Option<u64>,
+    pub consumers: Vec<Consumer>,
     /// In the order of their ids.
-    pub(crate) pending: Vec<Pending>,
+    pub pending: Vec<Pending>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Consumer {
-    pub(crate) name: Vec<u8>,
-    pub(crate) seen_ms: u64,
+pub struct Consumer {
+    pub name: Vec<u8>,
+    pub seen_ms: u64,
     /// When it last received an entry, if it ever has. In a format without it, this is `seen_ms`.
-    pub(crate) active_ms: Option<u64>,
+    pub active_ms: Option<u64>,
 }
 
 /// An entry that was delivered and not acknowledged.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Pending {
-    pub(crate) id: StreamId,
-    pub(crate) consumer: Vec<u8>,
-    pub(crate) delivered_ms: u64,
-    pub(crate) deliveries: u64,
+pub struct Pending {
+    pub id: StreamId,
+    pub consumer: Vec<u8>,
+    pub delivered_ms: u64,
+    pub deliveries: u64,
 }
 
 type Validation = Result<(), &'static str>;
 
 impl Value {
     /// What TYPE returns.
-    pub(crate) fn type_name(&self) -> &'static str {
+    pub fn type_name(&self) -> &'static str {
         match self {
             Value::String(_) => "string",
             Value::List(_) => "list",
@@ -92,7 +92,7 @@ impl Value {
     }
 
     /// Sorts everything whose order has no meaning, so that equal values compare as equal.
-    pub(crate) fn sort(&mut self) {
+    pub fn sort(&mut self) {
         match self {
             Value::String(_) | Value::List(_) => {}
             Value::Set(members) => members.sort_unstable(),
@@ -111,7 +111,7 @@ impl Value {
     /// Whether newer servers misread this value's encoding: see [`PADDED_ELEMENT_BYTES`]. Only the
     /// strings of a stream are written in a listpack, where an element of such a size has a header
     /// of five bytes.
-    pub(crate) fn suits_only_older_servers(&self) -> bool {
+    pub fn suits_only_older_servers(&self) -> bool {
         let Value::Stream(stream) = self else { return false };
         let is_padded = |string: &[u8]| PADDED_ELEMENT_BYTES.contains(&(5 + string.len()));
         let mut fields = stream.entries.iter().flat_map(|entry| &entry.fields);
@@ -129,7 +129,7 @@ impl Value {
     }
 
     /// Checks that commands could have built this value.
-    pub(crate) fn validate(&self) -> Validation {
+    pub fn validate(&self) -> Validation {
         const TWICE: &str = "a collection has a member or a field twice";
         check(!self.is_void(), "a collection is empty")?;
         match self {

@@ -12,7 +12,7 @@ use crate::kv::users::UsersError;
 
 /// An error reply. It is displayed as its message in the line protocol, without the code.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     /// The request is invalid, or does not fit the stored data. A retry gets the same error until
     /// one of the two changes.
     #[error(transparent)]
@@ -27,7 +27,7 @@ pub(crate) enum Error {
 
 /// Why a request is invalid. No part of it was executed, unless the error is a script's.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
-pub(crate) enum InvalidRequest {
+pub enum InvalidRequest {
     /// ERR with this message, in all protocols.
     #[error("{0}")]
     Other(String),
@@ -181,7 +181,7 @@ pub enum TransactionError {
 /// Why a request was refused. Use it only where it is certain that no log entry will execute the
 /// request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
-pub(crate) enum Refused {
+pub enum Refused {
     /// NOLEADER: no leader is known, and the request never left this server.
     #[error("{0}")]
     NoLeader(String),
@@ -260,7 +260,7 @@ pub(crate) enum Refused {
 
 /// Why the outcome of a request is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
-pub(crate) enum Unknown {
+pub enum Unknown {
     /// This or an earlier attempt left this server or entered a log. The text says what is known.
     #[error("{0}")]
     Other(String),

@@ -11,8 +11,6 @@ use crate::kv::digest::{Digest, Kind};
 
 /// What a marked list stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
-#[non_exhaustive]
 pub enum Shape {
     /// One value: an error code such as `WRONGTYPE`, a space and a message. Nothing was executed,
     /// unless it comes from a script.
@@ -72,11 +70,6 @@ impl Shape {
         }
     }
 
-    /// The shape with this mark.
-    pub fn with_mark(mark: &str) -> Option<Shape> {
-        Shape::ALL.iter().copied().find(|shape| shape.mark() == mark)
-    }
-
     /// The reply of this shape, or the items again if no reply has them after this mark.
     pub(crate) fn assemble(self, items: Vec<Reply>) -> Result<Reply, Vec<Reply>> {
         let has_pairs = items.len().is_multiple_of(2);
@@ -101,7 +94,7 @@ impl Shape {
 
 impl Reply {
     /// The shape and the items after its mark, if the reply is stored as a marked list.
-    pub(crate) fn marked(&self) -> Option<(Shape, Cow<'_, [Reply]>)> {
+    pub fn marked(&self) -> Option<(Shape, Cow<'_, [Reply]>)> {
         let one = |item| Cow::Owned(vec![item]);
         Some(match self {
             Reply::Set(_) => (Shape::Set, self.children().into()),

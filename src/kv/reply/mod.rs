@@ -18,8 +18,7 @@ pub(crate) mod legacy;
 pub(crate) mod message;
 mod read;
 
-pub use error::TransactionError;
-pub(crate) use error::{Error, InvalidRequest, Refused, Unknown};
+pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown};
 pub(crate) use read::{ReadResult, SlowQuery, Supervisor, TooOld};
 
 use super::bytes::Bytes;
@@ -27,7 +26,7 @@ use super::store::Change;
 
 /// The reply to one request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Reply {
+pub enum Reply {
     /// Success without a value.
     Ok,
     /// Null: the key does not exist, or a condition did not hold.
@@ -80,7 +79,7 @@ pub(crate) enum Reply {
 
 /// The contents of [`Reply::Verbatim`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Verbatim {
+pub struct Verbatim {
     /// Three bytes, such as `txt`.
     pub(crate) format: Bytes,
     pub(crate) text: Bytes,

@@ -77,7 +77,7 @@ pub enum SetReply {
 
 /// A command that changes the store. Each arrow leads to a [`Reply`](crate::kv::reply::Reply).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Command {
+pub enum Command {
     /// SET key value [NX|XX|IFEQ old|IFVER n] [GET] [EX|PX|EXAT|PXAT n|KEEPTTL] → see [`SetReply`].
     Set { key: Bytes, value: Bytes, condition: Condition, expiry: Expiry, answer: SetReply },
     /// DEL key… → `Integer`: how many existed.

@@ -47,7 +47,7 @@ const COPY_BYTES_MIN: u64 = 4 * 1024 * 1024;
 
 /// What a request needs. The cost of a transaction or a coalesced batch is the sum of its parts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Cost {
+pub struct Cost {
     /// The size that is charged against byte limits.
     pub(crate) bytes: usize,
     /// What it can add to the store, apart from its own text.
@@ -115,8 +115,8 @@ impl Cost {
         }
     }
 
-    /// Whether the request may grow the store. One that cannot is accepted when space is short.
-    pub(crate) fn needs_space(&self) -> bool {
+    #[cfg(test)]
+    pub(in crate::kv) fn needs_space(&self) -> bool {
         self.growth != Growth::NONE
     }
 }
@@ -351,7 +351,7 @@ impl Action {
         matches!(self, Action::Call(call) if call.spec().has(Flag::TakesLock))
     }
 
-    /// See [`Cost::needs_space`].
+    /// Whether it may grow the store. An action that cannot is accepted when space is short.
     pub(crate) fn needs_space(&self) -> bool {
         match self {
             Action::Command(command) => command.needs_space(),

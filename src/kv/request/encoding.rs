@@ -66,7 +66,7 @@ const SET_MANY: u8 = 8;
 
 /// A log entry's command, decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum EntryBody {
+pub enum EntryBody {
     /// The leader has appended it on its own behalf.
     Control(Control),
     UserChange(Header, UserChange),
@@ -76,7 +76,7 @@ pub(crate) enum EntryBody {
 
 /// A write with at least one annotation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Annotated {
+pub struct Annotated {
     pub(crate) annotations: Annotations,
     pub(crate) proposal: Proposal,
 }
@@ -106,11 +106,11 @@ impl EntryBody {
 
 /// Who has sent a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Header {
-    pub(crate) request: RequestId,
-    pub(crate) low_water_mark: u64,
+pub struct Header {
+    pub request: RequestId,
+    pub low_water_mark: u64,
     /// The [revision](crate::kv::users) of the user under which the request was authorized.
-    pub(crate) revision: u64,
+    pub revision: u64,
 }
 
 /// Why bytes could not be decoded as a command.
@@ -137,7 +137,7 @@ pub enum DecodeError {
 
 /// Encodes a write that was authorized under this revision of its user. The header is left zero for
 /// [`tag`] to fill in.
-pub(crate) fn encode(proposal: &Proposal, revision: u64) -> ByteView {
+pub fn encode(proposal: &Proposal, revision: u64) -> ByteView {
     match proposal {
         Proposal::Single(Statement { database: Database::FIRST, action: Action::Command(it) }) => {
             encode_body(revision, &(COMMAND_TAG, it))
@@ -224,7 +224,7 @@ pub fn low_water_mark(command: &[u8]) -> u64 {
 
 /// Decodes the command of a log entry. The keys and values of an MSET share the entry's memory, and
 /// so do those of a SET whose value makes up most of the entry.
-pub(crate) fn decode(command: &ByteView) -> Result<EntryBody, DecodeError> {
+pub fn decode(command: &ByteView) -> Result<EntryBody, DecodeError> {
     let (request, low_water_mark) = match decode_header(command) {
         Ok(header) => header,
         Err(error) => return decode_control(command).map(EntryBody::Control).ok_or(error),
@@ -349,12 +349,7 @@ pub fn decode_control(bytes: &[u8]) -> Option<Control> {
 
 /// Checks that a gateway's command can be decoded, and returns the request id. A leader checks
 /// every forwarded command before proposing it, because an undecodable entry stops every server.
-pub fn check(bytes: &[u8]) -> Result<RequestId, DecodeError> {
-    check_shared(&ByteView::new(bytes))
-}
-
-/// Like [`check`], without a copy.
-pub(crate) fn check_shared(command: &ByteView) -> Result<RequestId, DecodeError> {
+pub fn check(command: &ByteView) -> Result<RequestId, DecodeError> {
     let request = request_id(command)?;
     decode(command).map(|_| request)
 }
@@ -383,12 +378,7 @@ fn describe_with(bytes: &[u8], show: fn(&dyn Display) -> String) -> Result<Strin
 }
 
 /// The lowest cluster version at which a gateway's command may be in the log.
-pub fn version_needed(bytes: &[u8]) -> ClusterVersion {
-    version_needed_shared(&ByteView::new(bytes))
-}
-
-/// Like [`version_needed`], without a copy.
-pub(crate) fn version_needed_shared(command: &ByteView) -> ClusterVersion {
+pub fn version_needed(command: &ByteView) -> ClusterVersion {
     match split_revision(command).1 {
         [HOLD_TAG | LIMIT_TAG, ..] => return since::ANNOTATIONS,
         body @ [PROPOSAL_TAG, ..] => {

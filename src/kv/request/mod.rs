@@ -34,19 +34,18 @@ use super::bytes::Bytes;
 use super::database::Database;
 use crate::kv::command_flags::Flag;
 
-pub(crate) use command::Command;
-pub use command::{Condition, Deadline, ExpireCondition, Expiry, SetReply};
-pub(crate) use cost::{Complexity, Cost, Growth, MEMORY_KEY_BYTES};
-pub use query::DeadlineFormat;
-pub(crate) use query::{KeySubset, Query};
+pub use command::{Command, Condition, Deadline, ExpireCondition, Expiry, SetReply};
+pub use cost::Cost;
+pub(crate) use cost::{Complexity, Growth, MEMORY_KEY_BYTES};
+pub use query::{DeadlineFormat, KeySubset, Query};
 pub use range::RangeLimit;
-pub use script::{ScriptAction, ScriptCall, ScriptDigest};
-pub(crate) use script::{ScriptLimits, ScriptSource, digest_from_hex, digest_to_hex};
+pub use script::{ScriptAction, ScriptCall, ScriptDigest, ScriptSource};
+pub(crate) use script::{ScriptLimits, digest_from_hex, digest_to_hex};
 pub(crate) use work_kind::WorkKind;
 
 /// A write: the payload of one log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
-pub(crate) enum Proposal {
+pub enum Proposal {
     Single(Statement),
     /// MULTI … EXEC: the statements run in order and in isolation, unless a watched key changed.
     Transaction {
@@ -65,14 +64,14 @@ pub(crate) enum Proposal {
 
 /// An action in one database.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Statement {
-    pub(crate) database: Database,
-    pub(crate) action: Action,
+pub struct Statement {
+    pub database: Database,
+    pub action: Action,
 }
 
 /// What a statement does. Postcard encodes variants by position, so add new ones at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Action {
+pub enum Action {
     /// A write to strings or keys.
     Command(Command),
     /// A read of strings or keys.
@@ -110,7 +109,7 @@ pub struct Watch {
 
 /// The limit on the store at the server that has accepted a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct StoreLimit {
+pub struct StoreLimit {
     /// The [nominal size](crate::kv::StateMachine::nominal_bytes) at which the store is full.
     pub(crate) bytes_max: u64,
     /// How much the writes that drain a full store may add to it.
@@ -119,7 +118,7 @@ pub(crate) struct StoreLimit {
 
 /// Makes the state machine hold what a write pops, until its client has received it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct PopHold {
+pub struct PopHold {
     /// Identifies the write among the pops of its server's incarnation.
     pub(crate) number: u64,
     /// The numbers of earlier pops that have been received.
@@ -128,7 +127,7 @@ pub(crate) struct PopHold {
 
 /// What the server that has accepted a write adds to it, from cluster version 7 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Annotations {
+pub struct Annotations {
     /// For a write that [pops](Proposal::pops), with `redeliver_pops`.
     pub(crate) hold: Option<PopHold>,
     /// For a write that [drains](Proposal::drains) the store, and is accepted even if that is full.
@@ -149,7 +148,7 @@ pub struct RequestId {
 
 impl Proposal {
     /// Its statements, in order.
-    pub(crate) fn statements(&self) -> &[Statement] {
+    pub fn statements(&self) -> &[Statement] {
         match self {
             Proposal::Single(statement) | Proposal::Once { statement, .. } => {
                 std::slice::from_ref(statement)
@@ -197,7 +196,7 @@ impl Statement {
     }
 
     /// An action in database 0.
-    pub(crate) fn in_first(action: Action) -> Statement {
+    pub fn in_first(action: Action) -> Statement {
         Statement { database: Database::FIRST, action }
     }
 }

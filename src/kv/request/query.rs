@@ -23,7 +23,7 @@ pub enum DeadlineFormat {
 
 /// A read of strings or keys. Postcard encodes variants and fields by position.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Query {
+pub enum Query {
     /// GET key → `Value` or `Nothing`.
     Get { key: Bytes },
     /// GETV key → `List` of `Value` and `Integer`, the version; or `Nothing`.
@@ -103,7 +103,7 @@ impl Query {
 }
 
 /// The keys to which a SCAN or KEYS is restricted.
-pub(crate) struct KeySubset<'a> {
+pub struct KeySubset<'a> {
     /// Each key in the subset starts with exactly one of these.
     pub(crate) prefixes: &'a [&'a [u8]],
     pub(crate) contains: &'a dyn Fn(&[u8]) -> bool,

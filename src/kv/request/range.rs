@@ -11,7 +11,6 @@ const CURSOR_PREFIX: &str = "k";
 
 /// How many pairs a RANGE or PREFIX returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub enum RangeLimit {
     /// The first `n` pairs. Fewer are returned only if there are no more.
     First(usize),

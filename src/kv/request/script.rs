@@ -14,7 +14,6 @@ pub type ScriptDigest = [u8; 20];
 
 /// A command on scripts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ScriptAction {
     /// EVAL, EVALSHA, or the read-only form of either
     Run(Box<ScriptCall>),
@@ -47,7 +46,7 @@ pub struct ScriptCall {
 
 /// Where the text of a called script is.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum ScriptSource {
+pub enum ScriptSource {
     /// EVALSHA: in the table of scripts, or else the call fails with NOSCRIPT.
     Table,
     /// EVAL

@@ -10,7 +10,6 @@ use crate::config::naming;
 /// One change. It has no effect unless its condition holds when it is applied, so neither a
 /// repeated nor an outdated one does harm. Postcard encodes by position: add variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum RosterChange {
     /// Gives a place to `server`. That id must be unused and higher than any that the place has
     /// had, or else be the place's removed server with its own data directory.

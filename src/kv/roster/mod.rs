@@ -39,7 +39,6 @@ pub struct Roster {
 
 /// The latest server of a place. Its fields, in order, are part of the snapshot format.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Record {
     /// The server's id.
     pub server: u32,
@@ -54,7 +53,6 @@ pub struct Record {
 
 /// How far a server has come. Postcard encodes by position: add variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum State {
     /// It may join. The leader makes it the learner once it connects.
     Admitted,

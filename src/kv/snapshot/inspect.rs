@@ -34,7 +34,6 @@ pub struct Pair<'a> {
 
 /// A key that holds a collection, borrowed from its item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CollectionKey<'a> {
     /// The key.
     pub key: &'a [u8],
@@ -50,7 +49,6 @@ pub struct CollectionKey<'a> {
 
 /// A part of the contents of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum Content<'a> {
     /// The keys that follow are in this database. Those before the first are in database 0.
     Database(Database),
@@ -60,19 +58,6 @@ pub enum Content<'a> {
     Collection(CollectionKey<'a>),
     /// An element of the last collection.
     Element(Element<'a>),
-}
-
-/// Calls `each` on every key in `item` that holds a string, whatever its database. See
-/// [`contents`], which also reports the databases and the other types.
-pub fn pairs<E: From<RestoreError>>(
-    number: u64,
-    item: &[u8],
-    each: &mut impl FnMut(Pair<'_>) -> Result<(), E>,
-) -> Result<(), E> {
-    contents(number, item, &mut |content| match content {
-        Content::Pair(pair) => each(pair),
-        _ => Ok(()),
-    })
 }
 
 /// Calls `each` on the contents of `item`, stopping at the first error. `number` is the position of

@@ -50,11 +50,9 @@ mod restore;
 mod verifier;
 mod writer;
 
-pub use super::collections::{
-    Delivery, Element, StreamBlock, StreamCounters, StreamEntry, StreamId, StreamPart,
-};
+pub use super::collections::{Delivery, Element, StreamEntry, StreamId, StreamPart};
 pub(crate) use inspect::split_records;
-pub use inspect::{CollectionKey, Content, Pair, UserCount, contents, pairs, roster_in};
+pub use inspect::{CollectionKey, Content, Pair, UserCount, contents, roster_in};
 pub use restore::{Restore, RestoreError};
 pub(crate) use verifier::{Verified, Verifier};
 pub use writer::write;

@@ -41,7 +41,6 @@ impl Change {
 ///
 /// A published message is an event too, in the order of publication. FEED does not report it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Event {
     /// The log index of the entry that made the change.
     pub index: u64,
@@ -55,7 +54,6 @@ pub struct Event {
 
 /// What an entry has done to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Effect {
     /// The key holds this string.
     String(Bytes),
@@ -75,7 +73,6 @@ pub enum Effect {
     Subscriptions(Box<SubscriptionChange>),
     /// Like `String`, within the server. No public function returns it. It is `None` in the change
     /// buffer, which keeps such strings apart from their events.
-    #[doc(hidden)]
     Patched(Option<PatchedString>),
 }
 
@@ -112,7 +109,8 @@ impl Event {
     }
 
     /// The same as a [`Change`], if it concerns a key of database 0.
-    pub fn into_change(self) -> Option<Change> {
+    #[cfg(test)]
+    pub(in crate::kv) fn into_change(self) -> Option<Change> {
         let value = match self.effect {
             _ if self.database != Database::FIRST => return None,
             Effect::String(value) => Some(value),

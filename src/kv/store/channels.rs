@@ -47,7 +47,6 @@ pub(crate) struct Host {
 
 /// What an entry has done to the subscriptions of one server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SubscriptionChange {
     pub(crate) host: Host,
     /// The connection that has asked for it, and the number of its request.

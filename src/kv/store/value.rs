@@ -16,7 +16,6 @@ const UNUSED_DIVISOR: usize = 16;
 
 /// A value with its version and deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
 pub struct Versioned {
     /// The value. It is empty if the key holds a collection.
     pub value: Bytes,

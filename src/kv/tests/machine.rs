@@ -27,7 +27,7 @@ fn a_command_that_is_in_the_log_twice_is_executed_once() {
         let second = apply(&mut machine, 2, &bytes);
         assert_eq!(second, Applied { request: request(1), reply: None });
         let other = RequestId { server: 2, ..request(1) };
-        machine.apply_noop(3, 0, &mut Vec::new());
+        machine.apply_leader_entry(3, 0, None, &mut Vec::new());
         let third = apply(&mut machine, 4, &tagged(other, increment("n")));
         assert_eq!(third.reply, Some(Reply::Integer(2)));
         assert_eq!(machine.applied_index(), 4);
@@ -71,7 +71,7 @@ fn different_states_have_different_hashes() {
         let mut machine = StateMachine::default();
         machine.apply_encoded(1, timestamp_ms, &tagged(request, write), &mut Vec::new());
         machines.push(machine.clone());
-        machine.apply_noop(2, timestamp_ms, &mut Vec::new());
+        machine.apply_leader_entry(2, timestamp_ms, None, &mut Vec::new());
         machines.push(machine);
     }
     for (position, machine) in machines.iter().enumerate() {

@@ -60,7 +60,8 @@ fn the_roster_is_hashed_and_saved_but_not_restored_into_a_new_cluster() {
     let error = restore(&[item]).expect_err("the address is invalid").to_string();
     assert!(error.contains("a record of the roster is invalid"), "{error}");
 
-    machine.reset_for_new_cluster();
+    machine
+        .reset_for_new_cluster(machine.applied_index() + crate::config::limits::RESTORE_INDEX_GAP);
     assert!(round_trip(&machine).cluster().roster().is_empty());
 }
 

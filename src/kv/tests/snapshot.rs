@@ -8,7 +8,7 @@ use crate::config::limits::{
     ONCE_REPLIES_MAX, SNAPSHOT_ITEM_BYTES, TOMBSTONES_MAX, TOMBSTONES_PRUNED_PER_ENTRY_MAX,
 };
 use crate::kv::snapshot::record::{ByteSlice, Record};
-use crate::kv::snapshot::{Pair, Restore, RestoreError, pairs, write};
+use crate::kv::snapshot::{Content, Restore, RestoreError, contents, write};
 
 pub(super) fn items(machine: &StateMachine) -> Vec<Vec<u8>> {
     let mut items = Vec::new();
@@ -63,7 +63,7 @@ fn a_restored_cluster_accepts_writes_from_first_incarnations() {
     for version in versions() {
         let old = round_trip(&populated(version).machine);
         let mut new = old.clone();
-        new.reset_for_new_cluster();
+        new.reset_for_new_cluster(new.applied_index() + crate::config::limits::RESTORE_INDEX_GAP);
         for (mut machine, is_executed) in [(old.clone(), false), (new.clone(), true)] {
             let mut bytes = encoding::encode(&set("first", "write").into(), 0);
             encoding::tag(&mut bytes, RequestId { server: 2, incarnation: 1, serial: 1 }, 1);
@@ -94,7 +94,8 @@ fn the_pairs_of_a_snapshot_are_those_of_its_state() {
         let mut machine = populated(version).machine;
         let mut shown = Vec::new();
         for (number, item) in (1..).zip(items(&machine)) {
-            let mut each = |pair: Pair<'_>| {
+            let mut each = |content: Content<'_>| {
+                let Content::Pair(pair) = content else { return Ok(()) };
                 shown.push((
                     pair.key.to_vec(),
                     pair.value.to_vec(),
@@ -103,7 +104,7 @@ fn the_pairs_of_a_snapshot_are_those_of_its_state() {
                 ));
                 Ok::<(), RestoreError>(())
             };
-            pairs(number, &item, &mut each).expect("the items are valid");
+            contents(number, &item, &mut each).expect("the items are valid");
         }
         let clock_ms = machine.clock_ms();
         let is_alive = |deadline: &Option<u64>| deadline.is_none_or(|at| at > clock_ms);
@@ -122,7 +123,8 @@ fn the_pairs_of_a_snapshot_are_those_of_its_state() {
                 );
             }
         }
-        let error = pairs(7, &[0xFF], &mut |_| Ok::<(), RestoreError>(())).expect_err("no record");
+        let error =
+            contents(7, &[0xFF], &mut |_| Ok::<(), RestoreError>(())).expect_err("no record");
         assert!(matches!(error, RestoreError::Damaged { item: 7, .. }), "{error}");
     }
 }

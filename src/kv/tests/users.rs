@@ -273,7 +273,9 @@ fn users_are_in_the_state_hash_the_snapshot_and_a_restored_cluster() {
     assert_eq!(round_trip(&one.machine), one.machine);
 
     let users = one.machine.users().clone();
-    one.machine.reset_for_new_cluster();
+    one.machine.reset_for_new_cluster(
+        one.machine.applied_index() + crate::config::limits::RESTORE_INDEX_GAP,
+    );
     one.machine = round_trip(&one.machine);
     assert_eq!(
         (one.machine.users(), one.machine.cluster().version()),
@@ -351,6 +353,6 @@ fn a_truncated_or_extended_change_fails_the_check() {
     let change = set_user("ana", "on >x ~k +get");
     let command = tagged(encoding::encode_user_change(&change, 300), 1);
     assert!(encoding::check(&command).is_ok() && encoding::decode_untagged(&command).is_none());
-    assert!((0..command.len()).all(|length| encoding::check(&command[..length]).is_err()));
-    assert!(encoding::check(&[&command[..], &[0]].concat()).is_err());
+    assert!((0..command.len()).all(|length| encoding::check(&command.slice(..length)).is_err()));
+    assert!(encoding::check(&[&command[..], &[0]].concat().into()).is_err());
 }

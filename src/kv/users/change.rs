@@ -11,7 +11,6 @@ use crate::kv::bytes::Bytes;
 
 /// A change to the users, from cluster version 6. It takes effect entirely or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum UserChange {
     /// ACL SETUSER name rule… → `Done`. A new user starts as `off resetchannels -@all`.
     Set {
@@ -43,7 +42,6 @@ impl UserChange {
 
 /// One rule of ACL SETUSER, with the meaning that it has in Redis 7.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Rule {
     /// `on`: the user can authenticate.
     On,
@@ -112,7 +110,6 @@ impl Commands {
 
 /// A stored rule about commands.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CommandRule {
     /// `+` or `-`.
     pub is_allowed: bool,
@@ -122,7 +119,6 @@ pub struct CommandRule {
 
 /// Access to the keys that match a [glob pattern](crate::kv::glob).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct KeyPattern {
     /// The pattern.
     pub pattern: Bytes,
@@ -146,7 +142,6 @@ impl KeyPattern {
 
 /// PBKDF2-HMAC-SHA256 of the SHA-256 of a password. The state machine never computes one.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct PasswordHash {
     /// The number of iterations. In a stored hash it is at least 1.
     pub iterations: u32,

@@ -7,14 +7,11 @@ macro_rules! errors {
     ($($(#[$doc:meta])* $name:ident => $reply:literal,)*) => {
         /// Why an entry was not executed. It has changed nothing.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-        #[non_exhaustive]
         pub enum UsersError {
             $($(#[$doc])* $name,)*
         }
 
         impl UsersError {
-            pub(crate) const ALL: &[UsersError] = &[$(UsersError::$name),*];
-
             /// The error as RESP writes it: a minus sign, the code and the message.
             pub(crate) fn reply(self) -> &'static str {
                 match self {

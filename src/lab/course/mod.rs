@@ -41,17 +41,8 @@ use crate::raft::types::ServerId;
 
 /// Writes `exercise` to the new or empty `directory`, with `mutant` applied. The source is that of
 /// the checkout which contains `start`.
+/// With `has_hints`, the instructions name the calls that each function makes.
 pub fn write(
-    exercise: &Exercise,
-    mutant: Option<Rule>,
-    start: &Path,
-    directory: &Path,
-) -> Result<(), CourseError> {
-    write_with_hints(exercise, mutant, false, start, directory)
-}
-
-/// Like `write`. With `has_hints`, the instructions name the calls that each function makes.
-pub(crate) fn write_with_hints(
     exercise: &Exercise,
     mutant: Option<Rule>,
     has_hints: bool,

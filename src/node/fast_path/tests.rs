@@ -104,7 +104,7 @@ fn entries_are_batched_only_while_two_inputs_are_certain_and_no_read_waits() {
 fn connect(harness: &Harness) -> TcpStream {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let stream = TcpStream::connect(listener.local_addr().expect("it is bound"));
-    link(harness).connection.install_stream(stream.expect("the listener is open"), None);
+    link(harness).connection.install(stream.expect("the listener is open"), None);
     listener.accept().expect("the link has connected").0
 }
 

@@ -8,12 +8,8 @@ use crate::raft::types::ServerId;
 
 /// Logs an event of server `id`. If the event changes the term or role, later lines show the new
 /// one.
-pub fn log_event(id: ServerId, event: &Event) {
-    log_event_with(id, event, &|| false);
-}
-
-/// Like [`log_event`]. What follows from stopping servers on purpose is not a warning.
-pub(crate) fn log_event_with(id: ServerId, event: &Event, is_anyone_stopping: &dyn Fn() -> bool) {
+/// What follows from stopping servers on purpose is not a warning.
+pub(crate) fn log_event(id: ServerId, event: &Event, is_anyone_stopping: &dyn Fn() -> bool) {
     if let Some((term, role)) = new_role(event) {
         logger::set_context(id.0, term, role);
     }

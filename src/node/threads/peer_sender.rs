@@ -102,7 +102,7 @@ impl PeerSender<'_> {
                 is_sentinel_due: peer_has(since::SENTINEL_ADDRESSES),
             };
             let is_encrypted = session.is_some();
-            link.connection.install_stream(connection.stream, session);
+            link.connection.install(connection.stream, session);
             link.encryption.set_outgoing(Some(is_encrypted));
             let has_fallen_back = self.peers.tls().is_some() && !is_encrypted;
             while !link.is_removed() && self.send_pending(&mut notices) {

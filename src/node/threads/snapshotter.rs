@@ -208,7 +208,7 @@ mod tests {
             let last = EntryId { index: Index(index), term: Term(1) };
             let id = SnapshotId { last, ..SnapshotId::NONE };
             let mut state = StateMachine::default();
-            (1..=index).for_each(|index| state.apply_noop(index, 0, &mut Vec::new()));
+            (1..=index).for_each(|index| state.apply_leader_entry(index, 0, None, &mut Vec::new()));
             let file = state_file::save(&snapshots, "c", vec![ServerId(1)], id, &state);
             files.add(file.expect("the disk works"));
             id

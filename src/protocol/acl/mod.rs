@@ -26,5 +26,3 @@ pub(super) use self::denial::Forbidden;
 pub use self::denial::{Denial, DenialLog};
 pub use self::rights::Rights;
 pub use super::types::{AclCommand, Credential, ParsedRule, Secret};
-#[doc(hidden)]
-pub use crate::compat::protocol::acl::*;

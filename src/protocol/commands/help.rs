@@ -1,7 +1,5 @@
 //! HELP, which should be enough to learn the server from netcat alone.
 
-#[doc(hidden)]
-pub use crate::compat::protocol::commands::help::*;
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Section, Spec, is};

@@ -60,11 +60,8 @@ pub use self::scripts::{ScriptCache, ScriptKind};
 pub(super) use self::settings::set_without_right;
 pub(crate) use self::settings::{FIXED_SETTINGS, IGNORED_SETTINGS};
 pub(crate) use self::topology::{HASH_SLOTS, hash_slot};
-#[doc(hidden)]
-pub use crate::compat::protocol::commands::*;
-pub use crate::protocol::types::Arity;
 
-pub(crate) use self::table::CommandId;
+pub use self::table::CommandId;
 
 /// The function of a command about a connection or a server. The number of its arguments has been
 /// checked, and so has its subcommand.

@@ -3,7 +3,7 @@
 //! A row only says what its command demands of a user. [`acl`](crate::protocol::acl) compares that
 //! with the user's rights, as a [`Guard`].
 
-pub(crate) use super::CommandId;
+pub use super::CommandId;
 use super::Invocation;
 use super::table::ROWS;
 pub(crate) use crate::kv::access::KeyAccess;

@@ -30,7 +30,7 @@ pub(super) const ROWS: usize = TABLE.len() + SERVER.len();
 
 /// A command, or one of its subcommands. It travels with a request in place of the name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CommandId {
+pub struct CommandId {
     row: u16,
     /// The position of the subcommand in its row.
     part: Option<u8>,
@@ -138,7 +138,7 @@ pub(super) fn find(name: &[u8]) -> Option<&'static Spec> {
 }
 
 /// The commands that a client can send, in the order in which HELP and COMMAND list them.
-pub(super) fn listed() -> impl Iterator<Item = &'static Spec> {
+pub fn listed() -> impl Iterator<Item = &'static Spec> {
     LISTED.into_iter().map(CommandId::spec)
 }
 

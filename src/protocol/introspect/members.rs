@@ -10,7 +10,6 @@ use crate::config::naming;
 
 /// The members of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MembersReport {
     /// The cluster id.
     pub cluster: String,
@@ -46,7 +45,6 @@ pub struct MembersReport {
 
 /// One member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct MemberReport {
     /// The server's id, such as 1002.
     pub id: u32,
@@ -81,7 +79,6 @@ pub struct MemberReport {
 /// The stages of joining a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum MemberState {
     /// It may join, and is not running or waits for its turn.
     Admitted,

@@ -14,5 +14,5 @@ pub use explain::explain;
 pub use members::{MemberReport, MemberState, MembersReport};
 pub(crate) use problem::{DAMAGE_KINDS, Problem, Severity};
 pub(crate) use status::ServerStatus;
-pub use status::{PeerReport, PeerState, RoleName, StatusDetails, StatusError, StatusReport};
+pub use status::{PeerReport, PeerState, RoleName, StatusDetails, StatusReport};
 pub use why::{voters_and_quorum, why};

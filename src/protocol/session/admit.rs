@@ -19,7 +19,7 @@ use crate::protocol::wire::{Framing, Protocol};
 
 /// A request that has been examined, with all that later steps must know about it.
 #[derive(Clone, Debug)]
-pub(crate) struct Incoming {
+pub struct Incoming {
     /// What the caller must do.
     pub step: Step,
     /// The protocol in which to encode the reply.
@@ -36,7 +36,7 @@ pub(crate) struct Incoming {
 
 /// What the connection and the gateway must know about a request that is to be executed.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Profile {
+pub struct Profile {
     pub cost: Cost,
     /// It is one statement that needs nothing but the gateway: it cannot block, publishes nothing
     /// and runs no script.

@@ -117,7 +117,7 @@ impl Session {
     /// Records the result of the last AUTH: the user's rights, or `None`
     /// if the attempt failed, which changes nothing. Call it before calling `next` again. Returns
     /// the reply and its protocol, which a successful HELLO may have changed.
-    pub(crate) fn complete_login(&mut self, rights: Option<Arc<Rights>>) -> (Reply, Protocol) {
+    pub fn complete_login(&mut self, rights: Option<Arc<Rights>>) -> (Reply, Protocol) {
         let Some(attempt) = self.login.attempt.take() else {
             return (InvalidRequest::Password.into(), Protocol::FALLBACK);
         };

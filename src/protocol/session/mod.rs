@@ -27,13 +27,13 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::request::Watch;
-use crate::protocol::commands::{self, AclCategory, CommandId, Invocation, ReplyMode, ScriptCache};
-use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply};
+use crate::protocol::commands::{self, AclCategory, CommandId, ReplyMode, ScriptCache};
+use crate::protocol::types::{ClientRequest, Limits, Reply};
 use crate::protocol::wire::parser::{Decoded, DecodedKind};
 use crate::protocol::wire::{CloseReason, Framing, Parser};
 
 use admit::Envelope;
-pub(crate) use admit::Incoming;
+pub use admit::Incoming;
 pub(crate) use dispatch::OUT_OF_MEMORY;
 use inspection::Inspection;
 pub(crate) use inspection::{SessionReport, UsageStep};
@@ -100,7 +100,7 @@ pub struct Session {
 
 /// What the caller must do for one request. Replies must be sent in request order.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+pub enum Step {
     /// Execute this request and send its reply.
     Execute(ClientRequest),
     /// Send this reply. There is nothing to execute.
@@ -172,7 +172,7 @@ impl Session {
 
     /// The next request, or `None` until more bytes are pushed. `observe` sees the request's words
     /// before they are parsed.
-    pub(crate) fn next_request(&mut self, observe: impl FnOnce(&[Bytes])) -> Option<Incoming> {
+    pub fn next_request(&mut self, observe: impl FnOnce(&[Bytes])) -> Option<Incoming> {
         #[cfg(any(test, full_tests))]
         assert!(!self.is_ordinary || self.has_ordinary_state(), "the flag is out of date");
         if self.held.is_some() {
@@ -193,25 +193,9 @@ impl Session {
         Some(incoming)
     }
 
-    /// Like `next_request`, for a caller that has no server. It holds no request back, and `adapt`
-    /// may replace each command that has passed the checks.
-    pub(crate) fn next_adapted(
-        &mut self,
-        adapt: fn(&mut Session, Invocation, Framing) -> Result<Invocation, InvalidRequest>,
-    ) -> Option<Incoming> {
-        let decoded = self.parser.decode_next()?;
-        let Decoded { what: DecodedKind::Arguments(words), form: framing, bytes } = decoded else {
-            return Some(self.reject_malformed(decoded));
-        };
-        let mut envelope = Envelope::new(&words[0], framing, bytes);
-        let checked = self.check(&mut envelope, &words).and_then(|it| adapt(self, it, framing));
-        let step = self.dispatch(checked, envelope);
-        Some(self.conclude(step, envelope))
-    }
-
     /// Signals the end of the input. Call it after `next_request` has returned `None`. Returns a
     /// [`Step::Close`] if the input ended within a request.
-    pub(crate) fn end_input(&mut self) -> Option<Incoming> {
+    pub fn end_input(&mut self) -> Option<Incoming> {
         let decoded = self.parser.end_input()?;
         Some(self.reject_malformed(decoded))
     }
@@ -243,13 +227,8 @@ impl Session {
         self.transaction.complete_watch(seen);
     }
 
-    /// The database that SELECT has chosen.
-    pub(crate) fn database(&self) -> Database {
-        self.database
-    }
-
     /// Switches to the database of a SELECT. `None` means that the SELECT was refused.
-    pub(crate) fn complete_select(&mut self, database: Option<Database>) {
+    pub fn complete_select(&mut self, database: Option<Database>) {
         self.select_failed = database.is_none();
         self.is_ordinary = false;
         self.database = database.unwrap_or(self.database);

@@ -5,7 +5,8 @@ use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::kv::store::Change;
 use crate::protocol::wire::LineEnd;
-use crate::protocol::{CloseReason, Limits, Malformed, Protocol, Session};
+use crate::protocol::wire::Malformed;
+use crate::protocol::{CloseReason, Limits, Protocol, Session};
 use proptest::prelude::*;
 
 use super::server::{

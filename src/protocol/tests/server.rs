@@ -9,7 +9,7 @@ use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::commands::Spec;
 use crate::kv::reply::{ReadResult, Reply};
 use crate::kv::request::{Action, Proposal, Query, RequestId, Statement, encoding};
-use crate::node::Scripts;
+use crate::node::ext::scripts::cache::Scripts;
 use crate::protocol::commands::table::LISTED;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::{ClientRequest, ServerCommand};

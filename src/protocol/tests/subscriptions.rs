@@ -2,8 +2,9 @@
 
 use crate::config::limits::{CHANNEL_BYTES_MAX, SENTINEL_PATTERNS_MAX};
 use crate::protocol::session::Step;
+use crate::protocol::types::ClusterQuery;
 use crate::protocol::types::{ClientRequest, ServerCommand};
-use crate::protocol::{ClusterQuery, Introspection, TopologyQuery};
+use crate::protocol::{Introspection, TopologyQuery};
 
 use super::server::{Server, replies, steps, words};
 

@@ -1,6 +1,7 @@
 use super::*;
+use crate::protocol::types::ClusterQuery;
 use crate::protocol::wire::LineEnd;
-use crate::protocol::{ClusterQuery, Protocol, SentinelQuery};
+use crate::protocol::{Protocol, SentinelQuery};
 
 fn instance(id: &str, address: &str, is_up: bool) -> Instance {
     Instance {

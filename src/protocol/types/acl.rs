@@ -30,7 +30,6 @@ impl fmt::Debug for Secret {
 
 /// A subcommand of ACL that needs the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum AclCommand {
     /// ACL SETUSER name rule…
     SetUser {
@@ -83,7 +82,6 @@ impl AclCommand {
 
 /// A rule of ACL SETUSER. The server must hash a password before the rule can enter the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ParsedRule {
     /// A rule without a password.
     Plain(Rule),
@@ -95,7 +93,6 @@ pub enum ParsedRule {
 
 /// A password as a rule gives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Credential {
     /// The password itself.
     Password(Secret),

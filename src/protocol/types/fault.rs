@@ -61,7 +61,6 @@ impl fmt::Display for Fault {
 
 /// Anything that FAULT can do. Servers send it to each other, so add variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum FaultAction {
     /// PARTITION, HEAL, PAUSE with a duration, DISK or DROP.
     Basic(Fault),
@@ -110,7 +109,6 @@ pub enum FaultAction {
 
 /// The servers on which a [`FaultAction`] is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FaultScope {
     /// All of them.
     Cluster,

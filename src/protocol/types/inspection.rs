@@ -10,7 +10,6 @@ use crate::kv::store::Notifications;
 /// Selects connections. One must meet every condition that is given. Servers send it to each other,
 /// so the field order is the wire format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ClientFilter {
     /// It has one of these ids.
     pub ids: Option<BTreeSet<u64>>,
@@ -30,7 +29,6 @@ pub struct ClientFilter {
 
 /// The `TYPE` of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ClientKind {
     /// `normal`: it sends requests and reads their replies.
     Normal,
@@ -42,7 +40,6 @@ pub enum ClientKind {
 
 /// What a CONFIG SET changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Settings {
     /// The slow log.
     pub slow_log: SlowLogSettings,
@@ -70,7 +67,6 @@ impl Settings {
 
 /// New settings of the slow log. `None` keeps the current value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SlowLogSettings {
     /// The latency from which a request is logged, in microseconds. With -1 none is.
     pub threshold_us: Option<i64>,

@@ -10,7 +10,6 @@ pub const WAITING: &str = "waiting: ";
 /// A request that the leader executes, whichever server has received it. It is sent between
 /// servers: add variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum MemberRequest {
     /// RAFT MEMBERS RELAY: the leader's report.
     List,

@@ -19,7 +19,7 @@ use super::tracking::TrackingOptions;
 
 /// A request that the session cannot answer itself, classified by its path through the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ClientRequest {
+pub enum ClientRequest {
     /// A write, which is replicated through the log.
     Write(Proposal),
     /// A linearizable read, answered once the state machine has reached the read index.
@@ -47,7 +47,7 @@ pub(crate) enum ClientRequest {
 
 /// A command about the server. It does not go to the gateway; `node::commands` executes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum ServerCommand {
+pub enum ServerCommand {
     /// STATUS, INFO and the like.
     Introspect(Introspection),
     /// RAFT, BACKUP, FAULT and the like.
@@ -65,7 +65,7 @@ pub(crate) enum ServerCommand {
 
 /// FEED prefix [FROM index|INITIAL] [PROGRESS ms] \[MARKS\]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FeedRequest {
+pub struct FeedRequest {
     pub database: Database,
     pub prefix: Bytes,
     pub from: FeedStart,
@@ -78,7 +78,7 @@ pub(crate) struct FeedRequest {
 
 /// What a feed sends first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum FeedStart {
+pub enum FeedStart {
     /// The next change.
     #[default]
     Now,
@@ -90,7 +90,6 @@ pub(crate) enum FeedStart {
 
 /// A request for a server's own state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Introspection {
     /// STATUS
     Status,
@@ -161,7 +160,6 @@ pub enum Introspection {
 
 /// The path that a command takes through the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Route {
     /// Replicated through the log.
     Write,
@@ -179,7 +177,6 @@ pub enum Route {
 
 /// A command for the operator of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum AdminCommand {
     /// RAFT TRANSFER \[id\]: transfers leadership.
     Transfer {
@@ -266,7 +263,7 @@ pub enum AdminCommand {
 
 impl ClientRequest {
     /// The statements of a write or read.
-    pub(crate) fn statements(&self) -> &[Statement] {
+    pub fn statements(&self) -> &[Statement] {
         match self {
             ClientRequest::Write(proposal) => proposal.statements(),
             ClientRequest::Read(statement) | ClientRequest::StaleRead(statement) => {

@@ -4,7 +4,6 @@ use crate::kv::bytes::Bytes;
 
 /// ROLE, or a subcommand of SENTINEL or CLUSTER.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum TopologyQuery {
     /// ROLE
     Role,
@@ -21,7 +20,6 @@ pub enum TopologyQuery {
 
 /// A subcommand of SENTINEL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum SentinelQuery {
     /// MASTERS
     Masters,
@@ -41,7 +39,6 @@ pub enum SentinelQuery {
 
 /// A subcommand of CLUSTER.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ClusterQuery {
     /// SLOTS
     Slots,

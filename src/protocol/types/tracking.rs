@@ -11,7 +11,7 @@ const CHANNEL: &str = "__redis__:invalidate";
 
 /// Which keys a connection receives invalidations for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum TrackingMode {
+pub enum TrackingMode {
     /// The keys that it has read.
     #[default]
     Reads,
@@ -25,7 +25,7 @@ pub(crate) enum TrackingMode {
 
 /// The arguments of CLIENT TRACKING ON.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct TrackingOptions {
+pub struct TrackingOptions {
     pub mode: TrackingMode,
     /// No prefix starts with another, so a key matches at most one.
     pub prefixes: Vec<Bytes>,

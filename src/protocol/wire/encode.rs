@@ -49,7 +49,7 @@ impl Protocol {
     pub(crate) const FALLBACK: Protocol = Protocol::Line(LineEnd::CrLf);
 
     /// Appends the encoded reply to `sink`, which may defer large values.
-    pub(crate) fn encode_into(self, reply: &Reply, sink: &mut dyn Sink) {
+    pub fn encode_into(self, reply: &Reply, sink: &mut dyn Sink) {
         use Protocol::{Line, Resp2, Resp3, Silence};
         match (reply, self) {
             (_, Silence) => {}
@@ -103,7 +103,7 @@ impl Protocol {
     }
 
     /// Appends a list that is not the one reply to a request, such as a message on a channel.
-    pub(crate) fn encode_push_into(self, list: &Reply, sink: &mut dyn Sink) {
+    pub fn encode_push_into(self, list: &Reply, sink: &mut dyn Sink) {
         match (list, self) {
             (Reply::List(items), Protocol::Resp3) => {
                 self.encode_items(b'>', items.len(), items, sink)
@@ -113,7 +113,7 @@ impl Protocol {
     }
 
     /// Only RESP3 has maps. The other protocols get a list in which names and values alternate.
-    pub(crate) fn encode_map_header(self, pairs: usize, out: &mut Vec<u8>) {
+    fn encode_map_header(self, pairs: usize, out: &mut Vec<u8>) {
         match self {
             Protocol::Resp3 => self.encode_number(b'%', pairs, out),
             Protocol::Resp2 | Protocol::Line(_) => self.encode_number(b'*', 2 * pairs, out),

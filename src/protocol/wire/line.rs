@@ -4,8 +4,6 @@
 //! list of N replies, `>` a change sent by FEED. A value that would be ambiguous or would not fit
 //! on one line is quoted, so no stored byte can end a line and forge a second reply (S95).
 
-#[doc(hidden)]
-pub use crate::compat::protocol::wire::line::*;
 use crate::kv::store::Change;
 
 use super::text;

@@ -13,12 +13,10 @@ mod text;
 mod value;
 
 pub(crate) use self::array::ArgumentKind;
-pub use self::close::{CloseReason, Malformed};
+pub use self::close::CloseReason;
 pub use self::encode::Protocol;
-pub use self::line::LineEnd;
 pub(crate) use self::parser::InputBuffer;
 pub use self::parser::{Framing, Parser};
-pub(crate) use self::value::{DeferredValue, Sink};
-
-#[doc(hidden)]
-pub use crate::compat::protocol::wire::*;
+pub use self::value::{DeferredValue, Sink};
+#[cfg(test)]
+pub(crate) use self::{close::Malformed, line::LineEnd};

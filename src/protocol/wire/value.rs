@@ -7,7 +7,7 @@ use super::encode::Protocol;
 use super::line;
 
 /// Where [`Protocol::encode_into`] puts a reply.
-pub(crate) trait Sink {
+pub trait Sink {
     /// The buffer to append encoded bytes to.
     fn buffer(&mut self) -> &mut Vec<u8>;
     /// Whether a value of this length should go to `defer` instead of the buffer.
@@ -47,7 +47,7 @@ impl Protocol {
 }
 
 /// A value, and how much of its encoding has been sent.
-pub(crate) struct DeferredValue {
+pub struct DeferredValue {
     value: Bytes,
     form: Form,
     /// The next byte of the value. In the quoted form, the two quotes have positions too.

@@ -17,7 +17,6 @@ use crate::server::Server;
 
 /// Tells a server that it is not a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RemovalNotice {
     /// A committed entry at which the receiver is not a voter.
     pub committed: EntryId,
@@ -25,7 +24,6 @@ pub struct RemovalNotice {
 
 /// Why a server serves no clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Exclusion {
     /// It has been removed from the cluster.
     Removed,

@@ -38,7 +38,6 @@ pub(crate) struct Timeouts {
 
 /// Why clients should move to another server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[non_exhaustive]
 pub enum Unhealthy {
     /// It is shutting down.
     #[error("this server is stopping")]

@@ -170,7 +170,7 @@ impl Server {
     /// command is not decoded.
     pub(in crate::server) fn log_allows(&self, command: &Command) -> bool {
         self.log_has_version(ClusterVersion::LATEST)
-            || self.log_has_version(encoding::version_needed_shared(&command.0))
+            || self.log_has_version(encoding::version_needed(&command.0))
     }
 
     /// Checks that clients may submit changes to the users. The error is the cluster's version.

@@ -15,7 +15,6 @@ use crate::server::Server;
 /// learns the commit index. Until then it has users that were deleted long ago, or no password at
 /// all. These users stand in for them, although the last entries may never commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RecoveredUsers {
     /// The users.
     pub users: Users,

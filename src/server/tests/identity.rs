@@ -84,7 +84,8 @@ fn an_id_with_a_session_from_before_the_upgrade_is_retired_unless_its_log_is_int
     server.report_directory(US, 8, true);
     assert!(!server.is_retired(US));
 
-    machine.reset_for_new_cluster();
+    machine
+        .reset_for_new_cluster(machine.applied_index() + crate::config::limits::RESTORE_INDEX_GAP);
     server.observe_cluster(machine.cluster());
     server.report_directory(US, 9, false);
     assert!(!server.is_retired(US), "a restored cluster has no retired ids");

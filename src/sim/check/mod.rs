@@ -48,7 +48,8 @@ mod waits;
 pub(super) use bootstrap::BootstrapChecker;
 pub use durable::DurableState;
 pub(super) use expiry::ExpiryChecker;
-pub use history::ReferenceModel;
+#[cfg(test)]
+pub(crate) use history::ReferenceModel;
 pub(super) use history::{HistoryChecker, Offender, Origin, Origins};
 pub(super) use locks::{DEAD_LEASE_ENDS, LockChecker};
 pub(super) use membership::MembershipChecker;

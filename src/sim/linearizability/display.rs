@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use super::Outcome;
 use super::{Action, Operation, Verdict, Violation};
-use crate::compat::kv::command::Outcome;
 use crate::kv::request::Condition;
 
 /// One line of a counterexample, such as `c3  [12, 15]  SET "x" -> OK`.

@@ -45,14 +45,15 @@
 //! [`Verdict::Undecided`], never a guess.
 
 mod display;
+mod outcome;
 mod register;
 mod search;
 
 use std::collections::BTreeMap;
 
+pub use outcome::Outcome;
 pub use register::Action;
 
-use crate::compat::kv::command::Outcome;
 use crate::kv::bytes::Bytes;
 use crate::kv::request::Command;
 use search::{Search, SearchResult};
@@ -85,7 +86,7 @@ impl Operation {
     ///
     /// A DEL of several keys returns a sum, so its parts have a result only if the sum determines
     /// it.
-    pub(crate) fn per_key(
+    pub fn per_key(
         client: u64,
         command: &Command,
         (call, ret): (u64, Option<u64>),

@@ -1,7 +1,7 @@
 //! The sequential specification of one key. It shares no code with `kv`, so a bug in the store
 //! shows up as a result that no order explains.
 
-use crate::compat::kv::command::Outcome;
+use super::Outcome;
 use crate::config::limits::V1_VALUE_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::request::{Command, Condition};

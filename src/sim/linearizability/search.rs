@@ -7,7 +7,7 @@
 use std::collections::{HashMap, HashSet};
 
 use super::Operation;
-use crate::compat::kv::command::Outcome;
+use super::Outcome;
 use crate::kv::bytes::Bytes;
 use crate::sim::base::Random;
 

@@ -14,12 +14,10 @@ mod mode;
 mod profiles;
 mod read_leases;
 
-#[doc(hidden)]
-pub use crate::compat::sim::plan::*;
 pub(super) use bootstrap::BootstrapPlan;
-pub use bootstrap::{BOOTSTRAP_SEEDS, bootstrap_seed};
+pub use bootstrap::bootstrap_seed;
 pub use profiles::{DiskProfile, NetworkProfile};
-pub use read_leases::{LEASE_SEEDS, lease_seed};
+pub use read_leases::lease_seed;
 
 use super::base::{Feature, HOSTS_MAX, Micros, PerTenThousand, Random, TICK, stream};
 use super::nemesis::{Fault, Kinds, MembershipPlan, Outage, Strike, draw_schedule, draw_strikes};
@@ -137,7 +135,8 @@ impl Scenario {
 
 impl Plan {
     /// Draws the plan of a seed. With `servers` of `None`, the cluster size is drawn too.
-    pub fn draw(seed: u64, servers: Option<usize>, allowed: Kinds) -> Plan {
+    #[cfg(test)]
+    pub(crate) fn draw(seed: u64, servers: Option<usize>, allowed: Kinds) -> Plan {
         Scenario::draw(seed, servers, allowed).plan
     }
 

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
 
 pub(super) use minimize::explain;
-pub use replay::{Replay, record, record_minimized};
+pub use replay::{record, record_minimized};
 pub use report::{Failure, Report};
 
 use super::base::{CheckResult, Stats, Trace};

@@ -15,7 +15,6 @@ const REPLAY_STEPS_MAX: u64 = 16_000;
 
 /// A recorded run. [`Recording::to_html`] makes a page of it.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Replay {
     /// What the page shows.
     pub recording: Recording,

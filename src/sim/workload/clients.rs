@@ -86,11 +86,10 @@ struct InFlight {
 pub(crate) enum ClientAction {
     /// Nothing.
     Wait,
-    /// Closes its connection to this incarnation of this host.
-    HangUp(HostId, u32, ClientId),
-    /// Sends the requests with these operation ids on its connection to this incarnation of
-    /// this host.
-    Submit(HostId, u32, ClientId, Vec<(Slot, usize)>),
+    /// Closes its connection to this host.
+    HangUp(HostId, ClientId),
+    /// Sends the requests with these operation ids on its connection to this host.
+    Submit(HostId, ClientId, Vec<(Slot, usize)>),
 }
 
 impl Clients {
@@ -138,8 +137,7 @@ impl Clients {
             let switches = connection.in_flight.is_empty() && self.random.chance(profile.hop);
             let hangs_up = connection.hangs_up_at.is_some_and(|at| at <= now && !self.limited);
             if server.is_none() || connection.is_closed || timed_out || switches || hangs_up {
-                let close =
-                    ClientAction::HangUp(connection.host, connection.incarnation, connection.id);
+                let close = ClientAction::HangUp(connection.host, connection.id);
                 self.counts.unknown += connection.in_flight.len() as u64;
                 client.is_probing |= !connection.in_flight.is_empty();
                 client.connection = None;
@@ -221,7 +219,7 @@ impl Clients {
                 follows_refusal: false,
             });
         }
-        ClientAction::Submit(connection.host, connection.incarnation, connection.id, requests)
+        ClientAction::Submit(connection.host, connection.id, requests)
     }
 
     /// The number of clients. They are indexed from 0.
@@ -249,10 +247,6 @@ impl Clients {
 
     fn owner_of(clients: &mut [Client], connection: ClientId) -> Option<&mut Client> {
         clients.iter_mut().find(|it| it.connection.as_ref().is_some_and(|it| it.id == connection))
-    }
-
-    pub(crate) fn is_connected(&mut self, connection: ClientId) -> bool {
-        Clients::owner_of(&mut self.clients, connection).is_some()
     }
 
     /// The server has closed this connection.

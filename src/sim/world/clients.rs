@@ -41,8 +41,8 @@ impl World {
     fn take_turn(&mut self, client: u16) -> Result<Option<HostId>, Violation> {
         let (host, connection, requests) = match self.next_action(client) {
             ClientAction::Wait => return Ok(None),
-            ClientAction::Submit(host, _, connection, requests) => (host, connection, requests),
-            ClientAction::HangUp(host, _, connection) => {
+            ClientAction::Submit(host, connection, requests) => (host, connection, requests),
+            ClientAction::HangUp(host, connection) => {
                 self.trace(|| format!("client {client} disconnects from {}", id_of(host)));
                 let how = self.links.random.pick(&[Leaving::Closes, Leaving::Resets]);
                 self.link_of(connection).map_or(Ok(()), |number| self.leave_link(number, how))?;

@@ -50,13 +50,8 @@ mod users;
 mod wall_clock;
 mod workers;
 
-#[doc(hidden)]
-pub use {
-    disk::{Disk, Startup, WriteOutcome},
-    files::{Directory, OpenFile},
-    network::{Network, Packet, Sent},
-    queue::{Event, Queue, Worker},
-};
+use network::Network;
+use queue::{Event, Queue};
 
 pub(crate) use counts::Coverage;
 pub(super) use progress::Progress;
@@ -143,12 +138,13 @@ pub struct World {
 }
 
 impl World {
-    /// A cluster at time 0, with the start of every server, client and fault scheduled. It has
-    /// only the plan's faults, while [`run_seed`](super::run_seed) also strikes at events.
-    pub fn new(plan: Plan, trace: Trace) -> World {
+    /// A cluster with only the plan's faults, and no strikes at events.
+    #[cfg(test)]
+    fn new(plan: Plan, trace: Trace) -> World {
         World::of(Scenario { plan, strikes: Vec::new() }, trace)
     }
 
+    /// A cluster at time 0, with the start of every server, client and fault scheduled.
     pub(super) fn of(Scenario { plan, strikes }: Scenario, trace: Trace) -> World {
         let servers = plan.servers;
         let mut queue = Queue::default();

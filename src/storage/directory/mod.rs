@@ -54,8 +54,8 @@ pub(crate) use conflicts::Conflicts;
 pub use create::{init, restore, write_files, write_snapshot_and_files};
 pub(crate) use damaged::{DamagedDirectory, check_metadata, is_damage};
 pub(crate) use empty::{EmptyDirectory, Founders};
+pub use error::DirectoryError;
 pub(crate) use error::io_error;
-pub use error::{DirectoryError, PeerIdentityError};
 pub(crate) use fatal_entry::{Applying, ApplyingFile, read_skipped, write_skipped};
 pub(crate) use format::FormatMarker;
 pub(crate) use identity::unreleased_version;
@@ -64,10 +64,7 @@ pub(crate) use known_peers::is_corruption;
 pub use known_peers::{KnownPeers, PeerIncarnation};
 pub(crate) use layout::DIRECTORY_FORMAT_OF_VERSION_6;
 pub(crate) use layout::{ADDRESSES, ADDRESSES_NEW, LAST_BACKUPS, LAST_BACKUPS_NEW};
-pub use layout::{
-    DIRECTORY_FORMAT, DIRECTORY_FORMAT_MAX, DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS, JOURNAL,
-    KNOWN_PEERS, SNAPSHOTS,
-};
+pub use layout::{DIRECTORY_FORMAT, DIRECTORY_FORMAT_MAX, JOURNAL, SNAPSHOTS};
 pub use lock::lock_holder;
 pub use open::{DataDirectory, check_layout};
 pub use replace::Replacement;

@@ -5,13 +5,10 @@
 
 use std::io;
 
-use super::model::{FaultModel, ModelDisk, ModelFile, Operation, injected_failure};
+use super::model::{FaultModel, ModelDisk, Operation, injected_failure};
 
 /// An in-memory directory that fails and crashes on request. Clones share the directory.
 pub type MemoryDisk = ModelDisk<Countdown>;
-
-/// An open file of a [`MemoryDisk`].
-pub type MemoryFile = ModelFile<Countdown>;
 
 /// Fails every operation after a given number of them.
 #[derive(Debug, Default)]

@@ -27,10 +27,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use crash_states::{Cuts, Files};
-pub use memory::{MemoryDisk, MemoryFile};
+pub use memory::MemoryDisk;
 pub use model::{ModelDisk, ModelFile};
 pub use real::{RealDisk, RealFile};
-pub use recording::{RecordingDisk, RecordingFile};
+pub use recording::RecordingDisk;
 pub use throttle::{Throttle, Urgency};
 
 /// One directory that contains only files.

@@ -4,13 +4,10 @@
 use std::io;
 
 use super::crash_states::{self, Cuts, Files, Recorded};
-use super::model::{FaultModel, ModelDisk, ModelFile, Operation, injected_failure, partial_write};
+use super::model::{FaultModel, ModelDisk, Operation, injected_failure, partial_write};
 
 /// An in-memory directory that can enumerate its crash states. Clones share the directory.
 pub type RecordingDisk = ModelDisk<Recorder>;
-
-/// An open file of a [`RecordingDisk`].
-pub type RecordingFile = ModelFile<Recorder>;
 
 /// Records every operation, and fails at most one.
 #[derive(Debug, Default)]

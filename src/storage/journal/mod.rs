@@ -26,23 +26,16 @@
 //! | startup | [`recovery`] with `outline`; [`dump`] prints what it would find |
 //! | while running | `scrub` reads the segments again |
 
-#[doc(hidden)]
 pub mod batch;
-#[doc(hidden)]
 pub mod dump;
 mod error;
-#[doc(hidden)]
 pub mod maintenance;
 pub(crate) mod outline;
-#[doc(hidden)]
 pub mod reader;
-#[doc(hidden)]
 pub mod record;
 pub mod recovery;
 mod replay;
-#[doc(hidden)]
 pub mod reserve;
-#[doc(hidden)]
 pub mod scan;
 pub(crate) mod scrub;
 pub(super) mod segment;

@@ -27,8 +27,5 @@ pub use format::Header;
 pub use names::{entry_of_name, file_name, is_being_written, is_temporary};
 pub use reader::{Reader, Summary};
 pub use receiver::Receiver;
-pub use snapshots::{Discovered, Listing, Options, Snapshots, discover, list};
+pub use snapshots::{Discovered, Options, Snapshots, discover, list};
 pub use writer::Writer;
-
-#[doc(hidden)]
-pub use crate::compat::storage::snapshot::*;

@@ -6,7 +6,6 @@ use crate::config::limits::ADDRESS_BYTES_MAX;
 
 /// The dialler's addresses, and its evidence of belonging to the cluster, since protocol version 8.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Introduction {
     /// The client address with which the dialler was started.
     pub client: String,

@@ -27,7 +27,6 @@ mod message;
 mod standing;
 pub(super) mod wire;
 
-use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use super::channel::Channel;
@@ -52,20 +51,8 @@ pub use standing::{LogState, Standing, Verdict};
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(HANDSHAKE_MS_MAX);
 
 /// Runs the dialler's side in the given protocol version, and returns the peer's identity. Changes
-/// the stream's timeouts.
+/// the socket's timeouts.
 pub fn initiate(
-    stream: &TcpStream,
-    version: u32,
-    ours: &Identity,
-    receiver: ServerId,
-    history: &dyn PeerHistory,
-    deadline: Instant,
-) -> Result<Identity, HandshakeError> {
-    initiate_on(Channel::plain(stream), version, ours, receiver, history, deadline)
-}
-
-/// Like [`initiate`], on a connection that may be encrypted.
-pub(super) fn initiate_on(
     channel: Channel<'_>,
     version: u32,
     ours: &Identity,
@@ -118,21 +105,8 @@ pub(super) fn initiate_on(
     Ok(peer.identity)
 }
 
-/// Runs the acceptor's side, and returns the peer's identity. Only the dialler's first frame shows
-/// that it has accepted this server too.
-pub fn accept(
-    stream: &TcpStream,
-    ours: &Identity,
-    peers: &[ServerId],
-    history: &dyn PeerHistory,
-    deadline: Instant,
-) -> Result<Identity, HandshakeError> {
-    let channel = Channel::plain(stream);
-    let hello = wire::receive(channel, deadline)?;
-    answer_hello(channel, hello, ours, peers, history, deadline).map(|peer| peer.identity)
-}
-
-/// Answers the dialler's first packet, and returns all that the peer has reported.
+/// Answers the dialler's first packet, and returns all that the peer has reported. Only the
+/// dialler's first frame shows that it has accepted this server too.
 pub(super) fn answer_hello(
     channel: Channel<'_>,
     Packet { version, kind, body }: Packet,

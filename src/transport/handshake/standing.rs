@@ -10,7 +10,6 @@ use crate::raft::types::{EntryId, ServerId};
 
 /// How far a server's log has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum LogState {
     /// It is as `init` or `restore` left it.
     Empty,
@@ -22,7 +21,6 @@ pub enum LogState {
 
 /// What a server reports to one peer about its place in the cluster, since protocol version 7.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Standing {
     /// The sender's log.
     pub log: LogState,
@@ -36,7 +34,6 @@ pub struct Standing {
 
 /// How a handshake with a server of the same cluster id has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Verdict {
     /// This server dialled, and each side has accepted the other.
     Connected,

@@ -42,7 +42,7 @@ const ALERT: u8 = 0x15;
 
 /// How this server uses TLS with its peers.
 #[derive(Clone)]
-pub(crate) struct PeerTls {
+pub struct PeerTls {
     /// Consulted for each new connection, so a reload takes effect at once.
     pub(crate) credentials: Arc<TlsCredentials>,
     /// Whether plain connections are ruled out.
@@ -52,7 +52,7 @@ pub(crate) struct PeerTls {
 }
 
 /// An established TLS connection with a server of this cluster.
-pub(crate) struct TlsSession {
+pub struct TlsSession {
     pub(super) encryption: Encryption,
     /// The server that the other side's certificate names.
     pub(super) peer: ServerId,

@@ -12,11 +12,13 @@ use crate::config::limits::{
 use crate::raft::message::{Message, PreVoteReply};
 use crate::raft::types::{ServerId, Term};
 use crate::server::gateway::message::MessageBatch;
-use crate::transport::dial::{Backoff, CONNECT_TIMEOUT, DialError, connect_timeout, dial};
+use crate::transport::channel::Channel;
+use crate::transport::dial::{Backoff, CONNECT_TIMEOUT, DialError, connect_timeout};
 use crate::transport::handshake::{self, HandshakeError, Identity, PeerHistory, Refusal, Run};
 use crate::transport::link::{PeerLink, Sent};
-use crate::transport::listener::{Accepted, Inbound, Listener, ReceiveError, accept_peer};
+use crate::transport::listener::{Accepted, Inbound, Listener, ReceiveError};
 use crate::transport::socket::receive_nonblocking;
+use crate::transport::tests::{accept_peer, dial};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use socket2::SockRef;
 
@@ -46,7 +48,7 @@ fn frame(term: u64) -> MessageBatch {
 
 fn listener() -> (Listener, String) {
     let listener = Listener::bind("127.0.0.1:0").expect("a free port");
-    let address = listener.local_address().expect("it is bound").to_string();
+    let address = listener.local_addresses().expect("it is bound")[0].to_string();
     (listener, address)
 }
 
@@ -98,7 +100,7 @@ fn linked() -> (PeerLink, Inbound) {
         connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
     let (link, dialled) = (PeerLink::default(), dialled.expect("the handshake succeeds"));
     super::prepare_for_filling(&dialled.stream);
-    link.install(dialled);
+    link.install(dialled.stream, None);
     (link, inbound.expect("the handshake succeeds"))
 }
 
@@ -327,7 +329,14 @@ fn hello_bytes_in(version: u32, dialler: &Identity) -> Vec<u8> {
         let thread = scope.spawn(move || {
             let stream = TcpStream::connect(address).expect("the server is listening");
             let deadline = Instant::now() + TIMEOUT;
-            handshake::initiate(&stream, version, &dialler, ServerId(2), &NoHistory, deadline)
+            handshake::initiate(
+                Channel::plain(&stream),
+                version,
+                &dialler,
+                ServerId(2),
+                &NoHistory,
+                deadline,
+            )
         });
         let (mut stream, _) = accept(&mut listener);
         let mut header = [0; 15];
@@ -411,7 +420,7 @@ fn the_previous_version_is_supported() {
     assert_eq!((dialled.version, &dialled.peer.membership), (6, &older.membership));
     assert_eq!(inbound.peer, older);
     let link = PeerLink::default();
-    link.install(dialled);
+    link.install(dialled.stream, None);
     assert!(matches!(send(&link, &frame(7)), Sent::All));
     assert_eq!(next(&mut inbound).expect("a frame"), frame(7));
 }
@@ -513,8 +522,7 @@ fn the_deadline_covers_the_whole_handshake() {
         });
         let (stream, _) = accept(&mut listener);
         let deadline = Instant::now() + Duration::from_millis(200);
-        let answer =
-            handshake::accept(&stream, &identity("a", 2), &[ServerId(1)], &NoHistory, deadline);
+        let answer = handshake::wire::receive(Channel::plain(&stream), deadline).map(drop);
         assert!(matches!(answer, Err(HandshakeError::TimedOut)), "{answer:?}");
         let _it_has_sent_all = over.send(());
         assert!(slow.join().expect("no panic"), "it was over before all bytes were there");
@@ -623,7 +631,7 @@ fn a_link_recovers_after_the_peer_restarts() {
 
     let (dialled, inbound) =
         connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
-    link.install(dialled.expect("the handshake succeeds"));
+    link.install(dialled.expect("the handshake succeeds").stream, None);
     assert!(link.check_open());
     assert!(matches!(send(&link, &frame(2)), Sent::All));
     assert_eq!(next(&mut inbound.expect("the handshake succeeds")).expect("a frame"), frame(2));
@@ -693,7 +701,7 @@ fn a_remainder_is_not_carried_to_a_new_connection() {
     }
     let (dialled, inbound) =
         connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
-    link.install(dialled.expect("the handshake succeeds"));
+    link.install(dialled.expect("the handshake succeeds").stream, None);
     assert!(matches!(send(&link, &frame(3)), Sent::All));
     assert_eq!(next(&mut inbound.expect("the handshake succeeds")).expect("a frame"), frame(3));
 }
@@ -715,7 +723,6 @@ fn a_closed_port_fails_at_once_and_the_backoff_grows() {
     let mut backoff = Backoff::new(7);
     for round in 0..2 {
         for failure in 0..20 {
-            assert_eq!(backoff.failures(), failure);
             let most = (DIAL_BACKOFF_MS_MIN << failure).min(DIAL_BACKOFF_MS_MAX);
             let pause = backoff.next_delay().as_millis() as u64;
             assert!((most / 2..=most).contains(&pause), "round {round}: {pause} of {most} ms");

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::raft::types::ServerId;
+use crate::transport::channel::Channel;
 use crate::transport::handshake::{
     self, ClusterVersions, Identity, PEER_PROTOCOL_VERSION, PeerHistory, Run, Standing, Verdict,
 };
@@ -72,11 +73,11 @@ fn refuse(dialler: Side, acceptor: Side, words: &str) -> [Option<Verdict>; 2] {
     let deadline = Instant::now() + Duration::from_secs(20);
     let accepting = thread::spawn(move || {
         let (stream, _) = listener.accept().expect("accept");
-        drop(handshake::accept(&stream, &acceptor.identity, &[from], &acceptor, deadline));
+        drop(super::accept_peer(stream, &acceptor.identity, &[from], &acceptor));
         acceptor.verdict.get()
     });
     let (version, ours) = (PEER_PROTOCOL_VERSION, &dialler.identity);
-    let error = handshake::initiate(&stream, version, ours, to, &dialler, deadline);
+    let error = handshake::initiate(Channel::plain(&stream), version, ours, to, &dialler, deadline);
     let error = error.expect_err("a refusal").to_string();
     assert!(error.contains(words), "{error}");
     [dialler.verdict.get(), accepting.join().expect("no panic")]

@@ -13,7 +13,6 @@ use crate::config::naming::is_name;
 /// Which server of which cluster a certificate belongs to. It is written as a URI among the subject
 /// alternative names: `raft://CLUSTER/server/ID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PeerName {
     /// `[cluster] id`.
     pub cluster: String,
@@ -43,7 +42,6 @@ impl fmt::Display for PeerName {
 
 /// What a certificate says about itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CertificateInfo {
     /// The subject, escaped for a log line.
     pub subject: String,

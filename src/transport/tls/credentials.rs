@@ -24,7 +24,6 @@ use crate::config::times;
 
 /// Where a server's credentials are, and what they are used for.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Settings {
     /// The server that they must belong to.
     pub name: PeerName,

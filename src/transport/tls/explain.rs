@@ -11,7 +11,6 @@ use crate::config::times;
 /// Why a file of certificates or keys cannot be used. The message is one line.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {problem}", file.display())]
-#[non_exhaustive]
 pub struct TlsError {
     /// The file.
     pub file: PathBuf,

@@ -30,7 +30,6 @@ pub fn days(days: u16) -> Validity {
 
 /// A certificate and its private key, in PEM form.
 #[derive(Clone)]
-#[non_exhaustive]
 pub struct Issued {
     /// The certificate.
     pub certificate: String,
@@ -40,7 +39,6 @@ pub struct Issued {
 
 /// Why a CA cannot be used, or a certificate cannot be made.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum IssueError {
     /// The CA's key cannot be read.
     #[error("unsupported key; use ECDSA P-256 or P-384, Ed25519, or RSA of 2048 to 4096 bits")]

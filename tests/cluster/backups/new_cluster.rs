@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use std::{env, fs, thread};
 
-use raft_server::storage::snapshot::format::{FRAME_HEAD_BYTES, Kind, finish};
+use raft_server::internals::storage::snapshot::format::{FRAME_HEAD_BYTES, Kind, finish};
 
 use crate::support::{
     Answer, Client, Cluster, Driver, StopOnDrop, free_ports, output_within, text, tool, wait_for,

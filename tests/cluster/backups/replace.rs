@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use raft_server::storage::directory::read_identity;
+use raft_server::internals::storage::directory::read_identity;
 
 use crate::operations::member::{addresses, serve_with, start};
 use crate::support::{Cluster, LEADER_TIMEOUT, free_ports, run, says, wait_for};

@@ -4,17 +4,20 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use raft_server::kv::command::RequestId;
-use raft_server::kv::{StateMachine, encoding};
-use raft_server::raft::types::{EntryId, Index, ServerId, SnapshotId, Term, Timestamp};
-use raft_server::state_file::{self, StateFileError};
-use raft_server::storage::directory::{
+use raft_server::internals::config::limits::RESTORE_INDEX_GAP;
+use raft_server::internals::kv::StateMachine;
+use raft_server::internals::kv::request::{
+    Action, Command, Proposal, RequestId, Statement, encoding,
+};
+use raft_server::internals::storage::directory::{
     DIRECTORY_FORMAT, DataDirectory, DirectoryError, ExpectedIdentity, Identity, Origin, init,
     restore, write_snapshot_and_files,
 };
-use raft_server::storage::disk::{Cuts, Disk, Files, RealDisk, RecordingDisk};
-use raft_server::storage::journal::{Options, recovery};
-use raft_server::storage::snapshot::{self, Snapshots};
+use raft_server::internals::storage::disk::{Cuts, Disk, Files, RealDisk, RecordingDisk};
+use raft_server::internals::storage::journal::{Options, recovery};
+use raft_server::internals::storage::snapshot::{self, Snapshots};
+use raft_server::internals::storage::state_file::{self, StateFileError};
+use raft_server::raft::types::{EntryId, Index, ServerId, SnapshotId, Term, Timestamp};
 
 fn expected() -> ExpectedIdentity {
     ExpectedIdentity {
@@ -29,12 +32,13 @@ fn state() -> (StateMachine, SnapshotId) {
     let mut machine = StateMachine::default();
     for index in 1..=5_u64 {
         let key = format!("key{index}").into_bytes();
-        let write = raft_server::kv::command::Command::Increment { key: key.into(), delta: 7 };
-        let mut bytes = encoding::encode(&write.into());
+        let write = Action::Command(Command::Increment { key: key.into(), delta: 7 });
+        let mut bytes = encoding::encode(&Proposal::Single(Statement::in_first(write)), 0);
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, index);
-        machine.apply(index, 100 * index, &bytes, &mut Vec::new());
+        let body = encoding::decode(&bytes).expect("a valid entry");
+        machine.apply_body(index, 100 * index, body, &mut Vec::new());
     }
-    machine.reset_for_new_cluster();
+    machine.reset_for_new_cluster(machine.applied_index() + RESTORE_INDEX_GAP);
     let last = EntryId::new(Term(4), Index(machine.applied_index()));
     (machine, SnapshotId { last, stamp: Timestamp(500) })
 }

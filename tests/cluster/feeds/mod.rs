@@ -237,7 +237,7 @@ fn a_feed_ends_where_the_server_is_stuck_behind() {
     fault(&cluster, stuck, "DISK 60000");
     let mut writer = cluster.client(cluster.leader());
     let write = format!("SET other {}", "x".repeat(60_000));
-    for _ in 0..raft_server::limits::WINDOW_BYTES_MAX / 60_000 + 40 {
+    for _ in 0..raft_server::internals::config::limits::WINDOW_BYTES_MAX / 60_000 + 40 {
         writer.retry(&write);
     }
     expect_end(&mut watcher, "fallen behind the leader");

@@ -12,7 +12,7 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use raft_server::storage::directory::read_identity;
+use raft_server::internals::storage::directory::read_identity;
 use rustix::process::Signal;
 
 use crate::support::{

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use raft_server::config::ClusterFile;
-use raft_server::storage::directory::read_identity;
+use raft_server::internals::config::ClusterConfig;
+use raft_server::internals::storage::directory::read_identity;
 use rustix::process::Signal;
 
 use crate::partitions::{Network, run_ip};
@@ -84,7 +84,7 @@ impl Manifest {
 /// Three pods, numbered by their places.
 struct StatefulSet {
     manifest: Manifest,
-    file: ClusterFile,
+    file: ClusterConfig,
     /// Holds the processes, their logs and the temporary directory.
     processes: Cluster,
     network: Network,
@@ -107,7 +107,7 @@ impl StatefulSet {
             run(["certs", "--config", path.to_str().expect("a UTF-8 path")]);
             fs::write(directory.join("password"), PASSWORD).expect("a writable directory");
         }
-        let file = ClusterFile::load(&path).expect("a valid cluster.toml");
+        let file = ClusterConfig::load(&path).expect("a valid cluster.toml");
         let set = StatefulSet { manifest, file, processes, network, hosts: [1, 2, 3] };
         let mode = set.manifest.value(&["volumes:"], "defaultMode").split(' ').next();
         let mode = mode.and_then(|mode| mode.parse().ok()).expect("a decimal mode");

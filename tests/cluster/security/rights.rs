@@ -4,16 +4,16 @@
 mod examples;
 
 use examples::{Example, USERS, load_script};
-use raft_server::protocol::commands::{COMMANDS, Category};
+use raft_server::internals::kv::commands::Section;
+use raft_server::internals::protocol::commands::table::listed;
 
 use crate::support::{Cluster, Connection};
 
 /// The name, the usage and whether it writes, for each command that `examples` derives examples of.
 fn commands_on_collections() -> impl Iterator<Item = (&'static str, &'static str, bool)> {
-    use Category::{Bitmap, Hash, List, Set, SortedSet};
-    let rows =
-        COMMANDS.iter().filter(|it| [Hash, List, Set, SortedSet, Bitmap].contains(&it.category));
-    rows.map(|it| (it.name, it.arguments, it.writes))
+    use Section::{Bitmap, Hash, List, Set, SortedSet};
+    let rows = listed().filter(|it| [Hash, List, Set, SortedSet, Bitmap].contains(&it.section));
+    rows.map(|it| (it.name, it.usage, it.writes))
 }
 
 /// A server with a password. The users have none, so that connecting as one takes no slow hash.

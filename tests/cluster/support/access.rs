@@ -61,7 +61,8 @@ impl Access {
         let authorities = fs::read_to_string(self.ca_file.as_ref()?).expect("read the CA file");
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&authorities));
-        let builder = ClientConfig::builder_with_provider(raft_server::tls::provider());
+        let builder =
+            ClientConfig::builder_with_provider(raft_server::internals::transport::tls::provider());
         let builder = builder.with_safe_default_protocol_versions().expect("ring supports them");
         let builder = builder.with_root_certificates(roots);
         let Some(Identity { certificate, key }) = &self.identity else {

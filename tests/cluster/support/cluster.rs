@@ -7,7 +7,9 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use raft_server::protocol::introspect::{PeerReport, PeerState, StatusDetails, StatusReport};
+use raft_server::internals::protocol::introspect::{
+    PeerReport, PeerState, StatusDetails, StatusReport,
+};
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use raft_server::sim::linearizability::{Action, Operation, check};
+use raft_server::internals::sim::linearizability::{Action, Operation, check};
 
 use super::client::{Answer, Client};
 use super::connection::Protocol;

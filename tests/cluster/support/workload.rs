@@ -7,8 +7,9 @@
 //!   after the call plus the TTL.
 
 use fastrand::Rng;
-use raft_server::kv::command::{Bytes, Condition, Outcome};
-use raft_server::sim::linearizability::{Action, Operation};
+use raft_server::internals::kv::bytes::Bytes;
+use raft_server::internals::kv::request::Condition;
+use raft_server::internals::sim::linearizability::{Action, Operation, Outcome};
 
 use super::client::{Answer, Client};
 

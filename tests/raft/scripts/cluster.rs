@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use raft_server::dashboard::Narration;
+use raft_server::internals::dashboard::Narration;
 use raft_server::raft::durability::Write;
 use raft_server::raft::event::Event;
 use raft_server::raft::message::Message;

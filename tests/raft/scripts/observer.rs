@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use raft_server::dashboard::{
+use raft_server::internals::dashboard::{
     Condition, LinkView, MessageId, MessageSummary, Narration, Recorder, ServerState,
 };
 use raft_server::raft::Raft;

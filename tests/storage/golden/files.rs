@@ -1,13 +1,13 @@
 //! Whole files: the segments of a journal, and a snapshot.
 
+use raft_server::internals::storage::disk::{Disk, MemoryDisk};
+use raft_server::internals::storage::journal::{self, recovery};
+use raft_server::internals::storage::snapshot::{self, Snapshots};
+use raft_server::internals::storage::state_file;
 use raft_server::raft::durability::{Write, WriteTicket};
 use raft_server::raft::types::{
     Command, Entry, EntryId, HardState, Index, Payload, ServerId, SnapshotId, Term, Timestamp,
 };
-use raft_server::state_file;
-use raft_server::storage::disk::{Disk, MemoryDisk};
-use raft_server::storage::journal::{self, recovery};
-use raft_server::storage::snapshot::{self, Snapshots};
 
 use super::replay::replay;
 use super::{Differences, pinned, pins};

@@ -5,11 +5,13 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use raft_server::raft::types::ServerId;
-use raft_server::transport::handshake::{
+use raft_server::internals::transport::channel::Channel;
+use raft_server::internals::transport::handshake::{
     self, ClusterVersions, HandshakeError, Identity, Introduction, OLDEST_PEER_PROTOCOL_VERSION,
     PEER_PROTOCOL_VERSION, PeerHistory, Run, Standing, Verdict,
 };
+use raft_server::internals::transport::listener::Opening;
+use raft_server::raft::types::ServerId;
 
 use super::{Differences, pinned};
 
@@ -105,13 +107,21 @@ fn exchange(
 
 fn dial(version: u32, history: &History, reply: &[u8]) -> (Outcome, Vec<u8>) {
     exchange(reply, |stream, deadline| {
-        handshake::initiate(stream, version, &identity(DIALLER), ACCEPTOR, history, deadline)
+        handshake::initiate(
+            Channel::plain(stream),
+            version,
+            &identity(DIALLER),
+            ACCEPTOR,
+            history,
+            deadline,
+        )
     })
 }
 
 fn accept(history: &History, hello: &[u8]) -> (Outcome, Vec<u8>) {
-    exchange(hello, |stream, deadline| {
-        handshake::accept(stream, &identity(ACCEPTOR), &[DIALLER], history, deadline)
+    exchange(hello, |stream, _| {
+        let opening = Opening::receive(stream.try_clone()?.into(), None)?;
+        opening.answer_hello(&identity(ACCEPTOR), &[DIALLER], history).map(|it| it.peer)
     })
 }
 
@@ -179,14 +189,14 @@ fn the_report_of_an_older_server_is_understood() {
 #[test]
 fn a_long_hello_that_gets_no_reply_is_repeated_in_the_older_version() {
     let largest = Identity {
-        cluster_id: "c".repeat(raft_server::limits::CLUSTER_NAME_BYTES_MAX),
+        cluster_id: "c".repeat(raft_server::internals::config::limits::CLUSTER_NAME_BYTES_MAX),
         membership: (1..=255).map(ServerId).collect(),
         ..identity(DIALLER)
     };
     for (host_bytes, is_long) in [(1, false), (250, true)] {
         let history = History { host_bytes, ..History::default() };
         let (outcome, _) = exchange(&[], |stream, deadline| {
-            handshake::initiate(stream, 8, &largest, ACCEPTOR, &history, deadline)
+            handshake::initiate(Channel::plain(stream), 8, &largest, ACCEPTOR, &history, deadline)
         });
         assert_eq!(matches!(outcome, Err(HandshakeError::Older(7))), is_long, "{outcome:?}");
     }

@@ -9,6 +9,7 @@ mod files;
 mod handshake;
 mod replay;
 mod values;
+mod writes;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,17 +1,18 @@
 //! The meaning of a log: the outcome of each entry, the state hash after it, and the snapshot of
 //! the final state.
 
-use raft_server::kv::cluster::ClusterVersion;
-use raft_server::kv::command::{
-    Action, Bytes, Call, Command, Database, Proposal, RequestId, ScriptAction, ScriptCall,
-    Statement, Write,
+use raft_server::internals::config::limits::FLUSHED_KEYS_MAX;
+use raft_server::internals::kv::StateMachine;
+use raft_server::internals::kv::bytes::Bytes;
+use raft_server::internals::kv::cluster::ClusterVersion;
+use raft_server::internals::kv::database::Database;
+use raft_server::internals::kv::reply::{Error, InvalidRequest, Refused, Reply, Unknown};
+use raft_server::internals::kv::request::{
+    Action, Call, Command, Proposal, RequestId, ScriptAction, ScriptCall, Statement, encoding,
 };
-use raft_server::kv::snapshot::{self, Restore};
-use raft_server::kv::users::UsersError;
-use raft_server::kv::{StateMachine, encoding};
-use raft_server::limits::FLUSHED_KEYS_MAX;
+use raft_server::internals::kv::snapshot::{self, Restore};
 
-use super::{Differences, from_hex, lines, pinned, pins};
+use super::{Differences, from_hex, lines, pinned, pins, writes};
 
 /// Applies the entries of a golden log, whose format `log_v1.txt` describes.
 pub fn replay(name: &str, differences: &mut Differences) -> StateMachine {
@@ -32,7 +33,7 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
     let (index, time_ms) = (machine.applied_index() + 1, words[0].parse().expect("a time"));
     let command = match words[1..] {
         ["no-op"] => {
-            machine.apply_noop(index, time_ms, &mut Vec::new());
+            machine.apply_leader_entry(index, time_ms, None, &mut Vec::new());
             return "-".to_owned();
         }
         ["control", json] => encoding::encode_control(&serde_json::from_str(json).expect(json)),
@@ -49,25 +50,58 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                     encoding::encode_user_change(&serde_json::from_str(json).expect(json), revision)
                 }
                 Some(("proposal", json)) => {
-                    encoding::encode_proposal(serde_json::from_str(json).expect(json), revision)
+                    encoding::encode(&writes::parse_general(json), revision)
                 }
-                Some(("call", words)) => encoding::encode_proposal(call(words), revision),
+                Some(("call", words)) => encoding::encode(&call(words), revision),
                 Some(("draining", words)) => draining(words),
                 Some(("holding", words)) => holding(words),
-                Some(("eval", json)) => encoding::encode_proposal(eval(json), revision),
-                _ => encoding::encode_as(&serde_json::from_str(json).expect(json), revision),
+                Some(("eval", json)) => encoding::encode(&eval(json), revision),
+                _ => encoding::encode(&writes::parse_version_1(json), revision),
             };
             encoding::tag(&mut command, request, low_water_mark);
             command
         }
         _ => panic!("{entry} is not an entry"),
     };
-    let outcome = machine.apply(index, time_ms, &command, &mut Vec::new()).outcome;
-    // An error's name is pinned, and its wording is not.
-    outcome.map_or("-".to_owned(), |outcome| match UsersError::of(&outcome) {
-        Some(error) => format!("{error:?}"),
-        None => format!("{outcome:?}"),
-    })
+    let body = encoding::decode(&command).expect(entry);
+    let applied = machine.apply_body(index, time_ms, body, &mut Vec::new());
+    applied.and_then(|it| it.reply).map_or("-".to_owned(), |reply| show(&reply))
+}
+
+/// The notation of the golden logs. It follows the form in which a reply is stored, and does not
+/// depend on the names in the code.
+fn show(reply: &Reply) -> String {
+    let list = |mark: Option<String>, items: &[Reply]| {
+        let items: Vec<String> = mark.into_iter().chain(items.iter().map(show)).collect();
+        format!("List([{}])", items.join(", "))
+    };
+    if let Some((shape, items)) = reply.marked() {
+        return list(Some(format!("Text({:?})", shape.mark())), &items);
+    }
+    match reply {
+        Reply::Ok => "Done".to_owned(),
+        Reply::NullList => "Aborted".to_owned(),
+        Reply::List(items) => list(None, items),
+        Reply::Error(error) => show_error(error),
+        other => format!("{other:?}"),
+    }
+}
+
+/// An error's name is pinned, and its wording is not.
+fn show_error(error: &Error) -> String {
+    match error {
+        Error::Invalid(InvalidRequest::ExpireTime { command: None }) => "BadDeadline".to_owned(),
+        Error::Invalid(InvalidRequest::ValueTooBig { bytes, bytes_max }) => {
+            format!("TooBig {{ bytes: {bytes}, bytes_max: {bytes_max} }}")
+        }
+        Error::Invalid(InvalidRequest::Users(error)) => format!("{error:?}"),
+        Error::Invalid(error) => format!("{error:?}"),
+        Error::Refused(Refused::RightsChanged) => "Revoked".to_owned(),
+        Error::Unknown(error @ (Unknown::OnceUnknownClient | Unknown::OnceForgotten { .. })) => {
+            format!("{error:?}")
+        }
+        other => format!("{other:?}"),
+    }
 }
 
 /// Parses `DATABASE [ONCE CLIENT SEQUENCE] NAME ARGUMENT…`. An argument `hex:…` is binary.
@@ -93,7 +127,7 @@ fn call(line: &str) -> Proposal {
     }
 }
 
-/// Encodes `STORE_BYTES RESERVE_BYTES CALL`. The encoder is private, so this pins the bytes too.
+/// Encodes `STORE_BYTES RESERVE_BYTES CALL`. This pins the bytes of the annotation too.
 fn draining(line: &str) -> byteview::ByteView {
     let words: Vec<&str> = line.splitn(3, ' ').collect();
     let [limit, reserve] = [words[0], words[1]].map(|it| it.parse::<u64>().expect("a size"));
@@ -109,7 +143,7 @@ fn holding(line: &str) -> byteview::ByteView {
 
 fn annotated(annotation: impl serde::Serialize, line: &str) -> byteview::ByteView {
     let prefix = postcard::to_stdvec(&annotation).expect("memory");
-    let plain = encoding::encode_proposal(call(line), 0);
+    let plain = encoding::encode(&call(line), 0);
     let (header, proposal) = plain.split_at(pinned("commands.txt", "request-header").len());
     [header, &prefix, proposal].concat().into()
 }
@@ -179,10 +213,12 @@ fn the_cached_refusal_of_a_large_flush_keeps_its_bytes() {
     let fill =
         Command::SetMany { pairs: (0..=FLUSHED_KEYS_MAX).map(pair).collect(), if_absent: false };
     let mut machine = StateMachine::default();
-    for (serial, write) in (1..).zip([fill.into(), Write::once("c".into(), 1, Command::Flush)]) {
-        let mut command = encoding::encode(&write);
+    let flush = writes::once("c".into(), 1, Command::Flush);
+    for (serial, write) in (1..).zip([writes::single(fill), flush]) {
+        let mut command = encoding::encode(&write, 0);
         encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, serial }, serial);
-        machine.apply(serial, 0, &command, &mut Vec::new());
+        let body = encoding::decode(&command).expect("a valid entry");
+        machine.apply_body(serial, 0, body, &mut Vec::new());
     }
     let (items, records) = (items(&machine), records("snapshot_replies.txt"));
     let all = items.concat();

@@ -3,25 +3,25 @@
 
 use std::fmt::Debug;
 
-use raft_server::gateway::Level;
-use raft_server::gateway::message::GatewayMessage;
-use raft_server::kv::cluster::{ClusterState, Control};
-use raft_server::kv::command::{
-    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Operation,
-    Proposal, Query, RequestId, ScriptAction, SetReply, Write,
+use raft_server::internals::kv::cluster::{ClusterState, Control};
+use raft_server::internals::kv::request::encoding::{self, EntryBody, Header};
+use raft_server::internals::kv::request::{
+    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Query,
+    RequestId, ScriptAction, ScriptSource, SetReply,
 };
-use raft_server::kv::encoding;
-use raft_server::kv::roster::{RosterChange, State};
-use raft_server::kv::users::{Commands, Rule, User, UserChange};
+use raft_server::internals::kv::roster::{RosterChange, State};
+use raft_server::internals::kv::users::{Commands, Rule, User, UserChange};
+use raft_server::internals::server::gateway::Level;
+use raft_server::internals::server::gateway::message::{MessageBatch, PeerMessage};
+use raft_server::internals::storage::journal::record::Record;
+use raft_server::internals::transport::frame::FrameReader;
+use raft_server::internals::transport::handshake::{LogState, Standing, Verdict};
 use raft_server::raft::message::Message;
 use raft_server::raft::types::Payload;
-use raft_server::storage::journal::record::Record;
-use raft_server::transport::frame::{Frame, FrameReader};
-use raft_server::transport::handshake::{LogState, Standing, Verdict};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Differences, Pin, pinned, pins};
+use super::{Differences, Pin, pinned, pins, writes};
 
 fn parse<T: DeserializeOwned>(pin: &Pin) -> T {
     serde_json::from_str(&pin.json).unwrap_or_else(|error| panic!("{}: {error}", pin.json))
@@ -44,23 +44,13 @@ where
 }
 
 fn check_frame(pin: &Pin, differences: &mut Differences) {
-    let (frame, mut written) = (parse::<Frame>(pin), Vec::new());
+    let (frame, mut written) = (parse::<MessageBatch>(pin), Vec::new());
     frame.encode(&mut written);
     if differences.compare(&name(pin), &written, &pin.bytes) {
         let mut reader = FrameReader::default();
         reader.read_from(&mut &pin.bytes[..]).expect("reading from memory cannot fail");
-        assert_eq!(reader.next_frame(), Ok(Some(frame)));
+        assert_eq!(reader.next_batch(), Ok(Some(frame)));
     }
-}
-
-/// The type is private, so it is checked in the place of the source of the pinned call.
-fn check_script_source(pin: &Pin, differences: &mut Differences) {
-    let call = pins("commands.txt").into_iter().find(|it| it.label == "ScriptAction::Run");
-    let mut call = call.expect("a pinned call");
-    call.json = call.json.replace(r#""Table""#, &pin.json);
-    let after_digest = 1 + 20;
-    call.bytes.splice(after_digest..=after_digest, pin.bytes.iter().copied());
-    check::<ScriptAction>(&call, differences);
 }
 
 #[test]
@@ -76,12 +66,9 @@ fn values_keep_their_bytes() {
             "Command" => check::<Command>,
             "DeadlineFormat" => check::<DeadlineFormat>,
             "Query" => check::<Query>,
-            "Operation" => check::<Operation>,
-            "Write" => check::<Write>,
-            "Action" => check::<Action>,
+            "Operation" | "Action" => check::<Action>,
             "ScriptAction" => check::<ScriptAction>,
-            "ScriptSource" => check_script_source,
-            "Proposal" => check::<Proposal>,
+            "ScriptSource" => check::<ScriptSource>,
             "Control" => check::<Control>,
             "ClusterState" => check::<ClusterState>,
             "RosterChange" => check::<RosterChange>,
@@ -93,11 +80,7 @@ fn values_keep_their_bytes() {
             "Payload" => check::<Payload>,
             "Message" => check::<Message>,
             "Level" => check::<Level>,
-            // Private, so `gateway::message` checks it.
-            _ if pin.label == "GatewayMessage::Budget" => continue,
-            _ if pin.label == "GatewayMessage::Limits" => continue,
-            _ if pin.label == "GatewayMessage::TermStart" => continue,
-            "GatewayMessage" => check::<GatewayMessage>,
+            "GatewayMessage" => check::<PeerMessage>,
             "LogState" => check::<LogState>,
             "Standing" => check::<Standing>,
             "Verdict" => check::<Verdict>,
@@ -111,31 +94,12 @@ fn values_keep_their_bytes() {
             "inquiry-request" | "inquiry-reply" | "inquiry-former" => continue,
             // Checked below.
             "request-header" | "control-header" | "revision" | "user-change" => continue,
-            "proposal" => continue,
+            "proposal" | "Proposal" | "Write" => continue,
             other => panic!("no test reads the type {other}"),
         };
         check(&pin, &mut differences);
     }
     differences.assert_none();
-}
-
-/// Entries have their own encoder and two decoders, which know some variant numbers.
-#[test]
-fn an_entry_is_a_header_followed_by_a_write() {
-    let request = RequestId { server: 0x0403_0201, incarnation: 0x0605, serial: 0x0908 };
-    let header = pinned("commands.txt", "request-header");
-    for pin in pins("commands.txt") {
-        let (write, variant): (Write, &[u8]) = match pin.label.split_once("::") {
-            Some(("Write", _)) => (parse(&pin), &[]),
-            Some(("Command", _)) => (Write::Command(parse(&pin)), &[0]),
-            _ => continue,
-        };
-        let mut entry = encoding::encode(&write);
-        encoding::tag(&mut entry, request, 0x0807);
-        assert_eq!(entry[..], [&header, variant, &pin.bytes].concat(), "{}", name(&pin));
-        assert_eq!(encoding::decode(&entry), Ok((request, 0x0807, write)));
-        assert_eq!(encoding::decode_shared(&entry), encoding::decode(&entry));
-    }
 }
 
 #[test]
@@ -148,44 +112,33 @@ fn a_control_entry_is_a_fixed_header_followed_by_a_control() {
     }
 }
 
+/// Entries have their own encoder and decoder, which know some variant numbers.
 #[test]
-fn a_revision_and_a_change_to_the_users_follow_the_header() {
+fn a_request_is_a_header_followed_by_a_revision_a_tag_and_a_body() {
     let request = RequestId { server: 0x0403_0201, incarnation: 0x0605, serial: 0x0908 };
-    let [header, revision_300, change_tag] =
-        ["request-header", "revision", "user-change"].map(|it| pinned("commands.txt", it));
+    let [header_bytes, revision_300, proposal_tag, change_tag] =
+        ["request-header", "revision", "proposal", "user-change"]
+            .map(|it| pinned("commands.txt", it));
+    let mut differences = Differences::default();
     for (revision, prefix) in [(0, Vec::new()), (300, revision_300)] {
+        let header = Header { request, low_water_mark: 0x0807, revision };
+        let write = |it| (encoding::encode(&it, revision), EntryBody::Proposal(header, it));
+        let change =
+            |it| (encoding::encode_user_change(&it, revision), EntryBody::UserChange(header, it));
         for pin in pins("commands.txt") {
-            let (mut entry, tag) = match pin.label.split_once("::") {
-                Some(("Write", _)) => (encoding::encode_as(&parse(&pin), revision), &[][..]),
-                Some(("UserChange", _)) => {
-                    (encoding::encode_user_change(&parse(&pin), revision), &change_tag[..])
-                }
+            let ((mut entry, body), tag): (_, &[u8]) = match pin.label.split_once("::") {
+                Some(("Write", _)) => (write(writes::parse_version_1(&pin.json)), &[]),
+                Some(("Command", _)) => (write(writes::single(parse(&pin))), &[0]),
+                Some(("Proposal", _)) => (write(writes::parse_general(&pin.json)), &proposal_tag),
+                Some(("UserChange", _)) => (change(parse(&pin)), &change_tag),
                 _ => continue,
             };
-            encoding::tag(&mut entry, request, 0x0807);
-            assert_eq!(entry[..], [&header, &prefix, tag, &pin.bytes].concat(), "{}", name(&pin));
-            assert_eq!(encoding::check(&entry), Ok(request));
-            assert_eq!(encoding::revision(&entry), revision);
+            encoding::tag(&mut entry, request, header.low_water_mark);
+            let expected = [&header_bytes, &prefix, tag, &pin.bytes].concat();
+            if differences.compare(&name(&pin), &entry, &expected) {
+                assert_eq!(encoding::decode(&entry), Ok(body), "{}", name(&pin));
+            }
         }
     }
-}
-
-#[test]
-fn a_proposal_follows_the_header_the_revision_and_its_tag() {
-    let request = RequestId { server: 0x0403_0201, incarnation: 0x0605, serial: 0x0908 };
-    let [header, revision_300, tag] =
-        ["request-header", "revision", "proposal"].map(|it| pinned("commands.txt", it));
-    for (revision, prefix) in [(0, Vec::new()), (300, revision_300)] {
-        for pin in pins("commands.txt").iter().filter(|pin| pin.label.starts_with("Proposal::")) {
-            let mut entry = encoding::encode_proposal(parse(pin), revision);
-            encoding::tag(&mut entry, request, 0x0807);
-            assert_eq!(
-                entry[..],
-                [&header[..], &prefix, &tag, &pin.bytes].concat(),
-                "{}",
-                name(pin)
-            );
-            assert_eq!(encoding::decode_proposal(&entry), Ok((request, 0x0807, parse(pin))));
-        }
-    }
+    differences.assert_none();
 }

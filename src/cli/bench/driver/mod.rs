@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use mio::{Events, Poll};
 
 use super::client::{Client, Shared, State};
-use super::error::{BenchError, RunError, STALL_TIMEOUT};
+use super::error::{BenchError, STALL_TIMEOUT};
 use super::gaps::Gap;
 use super::options::{BenchOptions, Until};
 use super::schedule::Schedule;
@@ -133,7 +133,7 @@ impl<'a> Driver<'a> {
         })
     }
 
-    pub fn run(mut self, on_progress: &mut dyn FnMut(&Progress)) -> Result<Stats, RunError> {
+    pub fn run(mut self, on_progress: &mut dyn FnMut(&Progress)) -> Result<Stats, BenchError> {
         let mut events = Events::with_capacity(EVENTS_MAX);
         if self.is_preparing {
             self.connect_all(&mut events)?;
@@ -167,11 +167,11 @@ impl<'a> Driver<'a> {
     }
 
     /// Runs until all clients are connected, or until [`PREPARE_TIMEOUT`] passes without progress.
-    fn connect_all(&mut self, events: &mut Events) -> Result<(), RunError> {
+    fn connect_all(&mut self, events: &mut Events) -> Result<(), BenchError> {
         let (mut most, mut grew_at) = (0, self.start);
         while most < self.clients.len() && grew_at.elapsed() < PREPARE_TIMEOUT {
             if self.stop.load(Ordering::Relaxed) {
-                return Err(BenchError::Stopped.into());
+                return Err(BenchError::Stopped);
             }
             self.sweep(Instant::now());
             self.handle_events(events, POLL_TIMEOUT)?;
@@ -181,7 +181,7 @@ impl<'a> Driver<'a> {
         }
         if most == 0 {
             let trouble = self.shared.stats.failures.to_string();
-            return Err(BenchError::NothingDone { trouble }.into());
+            return Err(BenchError::NothingDone { trouble });
         }
         Ok(())
     }
@@ -204,14 +204,14 @@ impl<'a> Driver<'a> {
         self.last_completion = (now, 0);
     }
 
-    fn handle_events(&mut self, events: &mut Events, timeout: Duration) -> Result<(), RunError> {
+    fn handle_events(&mut self, events: &mut Events, timeout: Duration) -> Result<(), BenchError> {
         match self.poll.poll(events, Some(timeout)) {
             Err(error) if error.kind() != io::ErrorKind::Interrupted => {
-                return Err(BenchError::Poll(error).into());
+                return Err(BenchError::Poll(error));
             }
             _ => events.iter().for_each(|event| self.handle(event)),
         }
-        self.denial.take().map_or(Ok(()), |text| Err(RunError::Denied(text)))
+        self.denial.take().map_or(Ok(()), |text| Err(BenchError::Denied(text)))
     }
 
     fn is_over(&mut self, now: Instant) -> Result<bool, BenchError> {

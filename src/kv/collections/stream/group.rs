@@ -58,7 +58,6 @@ pub(in crate::kv) struct Pending {
 
 /// When and how often a pending entry was delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Delivery {
     /// The time of day of the last delivery.
     pub at_ms: u64,

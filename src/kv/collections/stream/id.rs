@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// The id of an entry of a stream, which is displayed as `ms-sequence`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StreamId {
     /// Usually the time of day at which the entry was added.
     pub ms: u64,

@@ -14,7 +14,6 @@ use crate::kv::validate::{Validation, ensure};
 ///
 /// Postcard encodes by position, so never reorder variants or fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum StreamPart<'a> {
     /// Some of its entries.
     Block(#[serde(borrow)] StreamBlock<'a>),
@@ -49,7 +48,6 @@ pub enum StreamPart<'a> {
 
 /// What a stream remembers of entries that it may not have any more.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StreamCounters {
     /// The next entry must have a higher id.
     pub last_id: StreamId,

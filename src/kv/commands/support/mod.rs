@@ -31,7 +31,8 @@ pub(super) use context::{Reader, Writer};
 pub(in crate::kv) use failure::{Executed, Failure, finished};
 pub(in crate::kv) use prices::{BLOCK_BYTES, Step, VISITS_PER_MS};
 pub(in crate::kv) use random::Random;
-pub(crate) use row::{CommandRow, Keys, Positions, Run, Section, Spec, Subcommand, commands};
+pub(crate) use row::{CommandRow, Keys, Positions, Run, Subcommand, commands};
+pub use row::{Section, Spec};
 
 use std::ops::Deref;
 

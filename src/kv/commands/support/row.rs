@@ -25,18 +25,18 @@ pub(crate) struct CommandRow<F = Run> {
 }
 
 /// The description of a command.
-pub(crate) struct Spec {
+pub struct Spec {
     /// In upper case.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// As HELP shows it: upper-case words are literal, `[]` marks optional parts.
-    pub(crate) usage: &'static str,
+    pub usage: &'static str,
     pub(crate) arity: Arity,
     /// The same as in Redis.
     pub(crate) categories: &'static [AclCategory],
     pub(crate) keys: Keys,
     /// The cluster version that added the command.
     pub(crate) since: ClusterVersion,
-    pub(crate) section: Section,
+    pub section: Section,
     pub(crate) summary: &'static str,
     /// The lines that `HELP command` adds to the summary.
     pub(crate) help: &'static [&'static str],
@@ -52,7 +52,7 @@ pub(crate) struct Spec {
     /// as do the next two fields.
     pub(crate) is_call: bool,
     /// Some form of it modifies the store.
-    pub(crate) writes: bool,
+    pub writes: bool,
     /// It is a call that is refused while the store is full.
     pub(crate) may_grow: bool,
 
@@ -67,7 +67,7 @@ type UnknownSubcommand = fn(&Spec, word: &[u8], has_users: bool) -> InvalidReque
 /// A subcommand, which has rights of its own.
 pub(crate) struct Subcommand {
     /// In upper case.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// The command's name followed by its own, as in `CONFIG GET`.
     pub(crate) full_name: &'static str,
     /// Counts the arguments after the subcommand. `at_least(0)` leaves the check to the function.
@@ -98,7 +98,7 @@ pub(crate) enum Run {
 
 /// The section of HELP that lists a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Section {
+pub enum Section {
     Data,
     Transactions,
     Expiry,

@@ -17,7 +17,7 @@ const TRUSTED_BYTES_MAX: usize = 1 << 20;
 /// The memory that decoding one value may allocate. Freed memory is not credited, so this also
 /// bounds the time. The count is the same on every host.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Allowance {
+pub struct Allowance {
     bytes_max: usize,
     items_max: usize,
     requested_bytes: usize,
@@ -25,21 +25,21 @@ pub(crate) struct Allowance {
 }
 
 impl Allowance {
-    pub(crate) fn new(bytes_max: usize) -> Allowance {
+    pub fn new(bytes_max: usize) -> Allowance {
         Allowance { bytes_max, items_max: usize::MAX, requested_bytes: 0, requested_items: 0 }
     }
 
     /// Also limits the number of strings and other items, which take more time than their bytes.
-    pub(crate) fn with_items_max(self, items_max: usize) -> Allowance {
+    pub fn with_items_max(self, items_max: usize) -> Allowance {
         Allowance { items_max, ..self }
     }
 
     /// What has been allocated, including a request that was refused.
-    pub(crate) fn requested_bytes(self) -> usize {
+    pub fn requested_bytes(self) -> usize {
         self.requested_bytes
     }
 
-    pub(crate) fn requested_items(self) -> usize {
+    pub fn requested_items(self) -> usize {
         self.requested_items
     }
 

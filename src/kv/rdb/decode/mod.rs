@@ -16,7 +16,7 @@ mod unsupported;
 
 use std::io::Read;
 
-pub(crate) use input::Allowance;
+pub use input::Allowance;
 pub(super) use input::Input;
 pub(super) use lzf::EXPANSION_MAX;
 pub(super) use unsupported::{

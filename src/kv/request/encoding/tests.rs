@@ -1,22 +1,45 @@
-//! The codec, checked against the released types, whose serialization defines the format.
+//! The codec. `tests/storage/golden` pins the bytes of each variant.
 
 use byteview::ByteView;
 use proptest::prelude::*;
+use serde::Serialize;
 
-use super::PROPOSAL_TAG;
-use crate::kv::bytes::Bytes;
-use crate::kv::command::encoding::*;
-use crate::kv::command::{Command, Proposal, Write};
-use crate::kv::request::{self, Cost, RequestId};
+use super::*;
+use crate::kv::request::cost::OVERHEAD_BYTES;
+use crate::kv::request::{Cost, Query, RangeLimit, Watch};
 use crate::kv::tests::strategies::write_of;
 
 fn any_bytes() -> BoxedStrategy<Bytes> {
     proptest::collection::vec(any::<u8>(), 0..6).prop_map(Bytes::from).boxed()
 }
 
-fn any_write() -> impl Strategy<Value = Write> {
-    let released = |it| Proposal::from(it).into_write().expect("cluster version 1 has it");
-    write_of(any_bytes(), any_bytes()).prop_map(released)
+fn any_write() -> impl Strategy<Value = Proposal> {
+    write_of(any_bytes(), any_bytes())
+}
+
+/// The layout of cluster version 1, as serde derives it.
+#[derive(Serialize)]
+enum Version1<'a> {
+    Command(&'a Command),
+    Transaction(Vec<&'a Watch>, Vec<&'a Action>),
+    Once(&'a Bytes, u64, &'a Command),
+}
+
+fn version_1_bytes(write: &Proposal) -> Vec<u8> {
+    let layout = match write {
+        Proposal::Single(Statement { action: Action::Command(it), .. }) => Version1::Command(it),
+        Proposal::Transaction { watches, statements } => Version1::Transaction(
+            watches.iter().map(|(_, watch)| watch).collect(),
+            statements.iter().map(|statement| &statement.action).collect(),
+        ),
+        Proposal::Once { client, sequence, statement }
+            if let Action::Command(command) = &statement.action =>
+        {
+            Version1::Once(client, *sequence, command)
+        }
+        _ => panic!("cluster version 1 has no {write}"),
+    };
+    postcard::to_stdvec(&layout).expect("writing to memory cannot fail")
 }
 
 const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, serial: 9 };
@@ -41,54 +64,37 @@ proptest! {
     /// Every server applies the write that the gateway tagged.
     #[test]
     fn a_tagged_write_round_trips(write in any_write()) {
-        let mut bytes = encode(&write);
-        prop_assert!(bytes.len() <= HEADER_BYTES + write.bytes());
+        let mut bytes = encode(&write, 0);
+        prop_assert_eq!(&bytes[HEADER_BYTES..], &version_1_bytes(&write)[..]);
+        let overhead = if matches!(write, Proposal::Single(_)) { OVERHEAD_BYTES } else { 0 };
+        prop_assert!(bytes.len() <= HEADER_BYTES + Cost::of(&write).bytes + overhead);
         prop_assert_eq!(check(&bytes), Err(DecodeError::Header { serial: 0, floor: 0 }));
+        prop_assert_eq!(decode_untagged(&bytes), Some(write.clone()));
         tag(&mut bytes, REQUEST, 4);
-        prop_assert_eq!(needs_space(&bytes), write.needs_space());
-        let serialized = postcard::to_stdvec(&write).expect("writing to memory cannot fail");
-        prop_assert_eq!(&bytes[HEADER_BYTES..], &serialized[..], "the released layout");
-        prop_assert_eq!(decode(&bytes), Ok((REQUEST, 4, write)));
-        prop_assert_eq!(decode_shared(&bytes), decode(&bytes));
-        let key = match decode(&bytes) {
-            Ok((_, _, Write::Command(command))) => prefetched_key(command),
+        let key = match &write {
+            Proposal::Single(Statement { action: Action::Command(command), .. }) => {
+                prefetched_key(command.clone())
+            }
             _ => None,
         };
-        let body = super::decode_committed(1, &bytes);
+        let body = decode_committed(1, &bytes);
         prop_assert_eq!(body.key_to_set(), key.as_deref());
-        let is_narrow = match decode(&bytes) {
-            Ok((_, _, Write::Command(command))) => command != Command::Flush,
-            _ => false,
-        };
-        prop_assert_eq!(touches_only_named_keys(&bytes), is_narrow);
+        let header = Header { request: REQUEST, low_water_mark: 4, revision: 0 };
+        prop_assert_eq!(body, EntryBody::Proposal(header, write));
 
         // A truncated or extended command must not decode as a different one.
-        for length in 0..bytes.len() {
-            prop_assert!(check(&bytes[..length]).is_err());
-            let cut = bytes.slice(..length);
-            prop_assert_eq!(decode_shared(&cut), decode(&cut));
-        }
-        let longer = ByteView::fused(&bytes, &[0]);
-        prop_assert_eq!(check(&longer), Err(DecodeError::Command));
-        prop_assert_eq!(decode_shared(&longer), Err(DecodeError::Command));
+        prop_assert!((0..bytes.len()).all(|length| check(&bytes.slice(..length)).is_err()));
+        prop_assert_eq!(check(&ByteView::fused(&bytes, &[0])), Err(DecodeError::Command));
     }
 
-    /// A revision changes nothing that the gateway and the fast paths learn from a write.
     #[test]
-    fn a_revision_precedes_the_write(
-        write in any_write(),
-        number in 1..u64::MAX,
-    ) {
-        prop_assert_eq!(encode_as(&write, 0), encode(&write));
-        let [mut plain, mut bytes] = [encode(&write), encode_as(&write, number)];
-        tag(&mut plain, REQUEST, 4);
+    fn a_revision_precedes_the_write(write in any_write(), number in 1..u64::MAX) {
+        let mut bytes = encode(&write, number);
+        prop_assert_eq!(decode_untagged(&bytes), Some(write.clone()));
         tag(&mut bytes, REQUEST, 4);
-        prop_assert_eq!((revision(&plain), revision(&bytes)), (0, number));
-        prop_assert_eq!(decode(&bytes), decode(&plain));
-        prop_assert_eq!(decode_shared(&bytes), decode_shared(&plain));
-        prop_assert_eq!(touches_only_named_keys(&bytes), touches_only_named_keys(&plain));
-        prop_assert_eq!(needs_space(&bytes), needs_space(&plain));
-        prop_assert!((0..bytes.len()).all(|length| check(&bytes[..length]).is_err()));
+        let header = Header { request: REQUEST, low_water_mark: 4, revision: number };
+        prop_assert_eq!(decode(&bytes), Ok(EntryBody::Proposal(header, write)));
+        prop_assert!((0..bytes.len()).all(|length| check(&bytes.slice(..length)).is_err()));
     }
 
     /// `check` runs on bytes from peers.
@@ -96,7 +102,7 @@ proptest! {
     fn checking_arbitrary_bytes_never_panics(
         bytes in proptest::collection::vec(any::<u8>(), 0..80)
     ) {
-        let _ = check(&bytes);
+        let _ = check(&bytes.into());
     }
 }
 
@@ -104,7 +110,9 @@ proptest! {
 /// low-water mark.
 #[test]
 fn an_invalid_header_is_rejected() {
-    let mut bytes = encode(&Command::Delete { keys: Vec::new() }.into()).to_vec();
+    let check = |bytes: &[u8]| check(&bytes.into());
+    let delete = Statement::in_first(Action::Command(Command::Delete { keys: Vec::new() }));
+    let mut bytes = encode(&Proposal::Single(delete), 0).to_vec();
     bytes[20] = 2; // the low-water mark
     bytes[12] = 1; // the sequence number
     assert_eq!(check(&bytes), Err(DecodeError::Header { serial: 1, floor: 2 }));
@@ -113,25 +121,27 @@ fn an_invalid_header_is_rejected() {
     assert_eq!(check(&bytes[..27]), Err(DecodeError::Short { bytes: 27 }));
 }
 
-/// Every kind of limit, and TIME, survive both layouts, in the bytes that the released types have.
+/// Every kind of limit, and TIME, are ranges in both layouts.
 #[test]
 fn time_and_range_limits_keep_their_released_bytes() {
-    use request::{Action, Query, RangeLimit, Statement};
     let range = |limit| Query::Range { from: "a".into(), to: None, limit };
-    let limits = [RangeLimit::First(3), RangeLimit::All, RangeLimit::Page(3)];
-    for query in limits.map(range).into_iter().chain([Query::Time]) {
-        for number in [0, 1] {
-            let database = crate::kv::database::Database::new(number).expect("it exists");
+    let unlimited = [&b"\x07\x01a\x00"[..], &[0xff; 9], &[1]].concat();
+    for (query, query_bytes) in [
+        (range(RangeLimit::First(3)), &b"\x07\x01a\x00\x03"[..]),
+        (range(RangeLimit::All), &unlimited),
+        (range(RangeLimit::Page(3)), b"\x07\x01a\x00\x83\x80\x80\x80\x04"),
+        (Query::Time, b"\x07\x04TIME\x01\x00\x00"),
+    ] {
+        // No watches, one statement, in the general layout its database, and `Action::Query`.
+        let layouts = [&[TRANSACTION, 0, 1, 1][..], &[PROPOSAL_TAG, TRANSACTION, 0, 1, 1, 1]];
+        for (number, prefix) in (0..).zip(layouts) {
+            let database = Database::new(number).expect("it exists");
             let statements = vec![Statement { database, action: Action::Query(query.clone()) }];
-            let proposal = request::Proposal::Transaction { watches: Vec::new(), statements };
-            let released = match Proposal::from(proposal.clone()).into_write() {
-                Ok(write) => postcard::to_stdvec(&write),
-                Err(proposal) => postcard::to_stdvec(&(PROPOSAL_TAG, proposal)),
-            };
-            let bytes = super::encode(&proposal, 0);
-            assert_eq!(bytes[HEADER_BYTES..], released.expect("writing to memory cannot fail"));
+            let proposal = Proposal::Transaction { watches: Vec::new(), statements };
+            let bytes = encode(&proposal, 0);
+            assert_eq!(bytes[HEADER_BYTES..], [prefix, query_bytes].concat());
             assert!(bytes.len() <= HEADER_BYTES + Cost::of(&proposal).bytes);
-            assert_eq!(super::decode_untagged(&bytes), Some(proposal));
+            assert_eq!(decode_untagged(&bytes), Some(proposal));
         }
     }
 }

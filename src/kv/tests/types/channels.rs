@@ -55,7 +55,8 @@ fn a_snapshot_keeps_the_subscriptions_and_a_restored_cluster_has_none() {
     client.check("SUBSCRIPTIONS 2 5 ABSENT");
     let mut restored = round_trip(&client.server.machine);
     assert!(restored == client.server.machine && restored.memory_bytes() > 0);
-    restored.reset_for_new_cluster();
+    restored
+        .reset_for_new_cluster(restored.applied_index() + crate::config::limits::RESTORE_INDEX_GAP);
     assert_eq!((restored.channels().hosts(), restored.memory_bytes()), (vec![], 0));
 }
 

@@ -58,7 +58,7 @@ fn an_entry_tells_whether_it_is_short_and_whether_it_needs_space() {
             assert_eq!(proposal.is_short(), is_short && number == 0, "{line}");
             assert_eq!(Cost::of(&proposal).needs_space(), needs_space, "{line}");
             for length in 0..entry.len().min(100) {
-                assert!(encoding::check(&entry[..length]).is_err());
+                assert!(encoding::check(&entry.slice(..length)).is_err());
                 assert!(encoding::decode(&entry.slice(..length)).is_err());
             }
         }
@@ -106,7 +106,7 @@ fn an_entry_with_more_items_than_a_client_can_send_is_rejected() {
     let entry = |prefix: &[u8], count: usize, item: &[u8]| {
         let header = &tagged(Command::Flush.into(), 0)[..encoding::HEADER_BYTES];
         let count_bytes = postcard::to_extend(&count, Vec::new()).expect("it fits");
-        encoding::check(&[header, prefix, &count_bytes, &item.repeat(count)].concat())
+        encoding::check(&[header, prefix, &count_bytes, &item.repeat(count)].concat().into())
     };
     let (delete, transaction, count_query) = ([0, 1], [1, 0], [1, 10]);
     assert!(entry(&delete, 9, &[0]).is_ok() && entry(&transaction, 9, &count_query).is_ok());

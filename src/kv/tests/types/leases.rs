@@ -249,7 +249,7 @@ fn a_script_at_version_7_gets_the_errors_of_that_version() {
 #[test]
 fn a_lock_from_a_backup_or_another_database_gets_a_new_token() {
     let mut leader = Leader::after(CONTENDED);
-    leader.client.server.machine.reset_for_new_cluster_at(1000);
+    leader.client.server.machine.reset_for_new_cluster(1000);
     assert_eq!(leader.send("LOCK lock b LEASE 3; LOCK lock a LEASE 2"), "_ :1002");
     assert_eq!(leader.send("LOCK lock a LEASE 2; LEASE GRANT 1"), ":1002 :1004");
     let swapped = "SWAPDB 0 1; LOCK lock b LEASE 3; SWAPDB 0 1; LOCK lock a LEASE 2";

@@ -115,7 +115,9 @@ fn a_restored_cluster_starts_with_the_held_elements_in_their_keys() {
     let mut client = filled();
     client.pop(1, "LPOP q 3");
     client.pop(2, "ZPOPMIN z");
-    client.server.machine.reset_for_new_cluster();
+    client.server.machine.reset_for_new_cluster(
+        client.server.machine.applied_index() + crate::config::limits::RESTORE_INDEX_GAP,
+    );
     assert_eq!(client.server.machine.held_pops(), []);
     client.check(UNCHANGED);
 }

@@ -53,7 +53,6 @@ pub(crate) const PLAYER: &str = "tests/course/player.html";
 
 /// Why an exercise was not written or not graded.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum CourseError {
     /// The request is wrong, and nothing was changed.
     Usage(String),
@@ -78,7 +77,6 @@ impl std::error::Error for CourseError {}
 
 /// What the grader runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Scope {
     /// The paper's tests and the usual seeds.
     Usual,

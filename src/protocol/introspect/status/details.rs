@@ -10,7 +10,6 @@ use super::StatusError;
 /// More of a server's view of itself and its cluster. The default describes a server that is too
 /// old to send these lines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StatusDetails {
     /// The cluster version that this server has applied.
     pub cluster_version: u32,

@@ -9,7 +9,6 @@ use crate::server::gateway::Level;
 
 /// The leader's view of whether a server is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Contact {
     /// It is connected, and has replied within an election timeout.
     Responding,

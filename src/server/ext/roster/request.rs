@@ -19,7 +19,6 @@ use crate::raft::types::ServerId;
 /// | `serve --bootstrap` | its own | none | no | the place's server, if it is silent |
 /// | `serve --join` | its own | none | yes | nobody |
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Admission {
     /// The place.
     pub place: u32,
@@ -45,7 +44,6 @@ impl Admission {
 
 /// How far an admission has come. Repeat the request until it is `Admitted`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum AdmissionStep {
     /// A committed entry has given the place to this id, and to the request's directory if any.
     Admitted(ServerId),
@@ -86,7 +84,6 @@ impl fmt::Display for AdmissionStep {
 
 /// Why a change to the servers was refused. The call that returned it has changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[non_exhaustive]
 pub enum AdmissionError {
     /// This server is not the leader.
     #[error("this server is not the leader")]

@@ -111,19 +111,4 @@ mod tests {
             assert_eq!(postcard::from_bytes(&bytes), Ok(message));
         }
     }
-
-    #[test]
-    fn every_variant_keeps_its_pinned_bytes() {
-        let golden =
-            include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/golden/messages.txt"));
-        let pins: Vec<_> = golden.lines().filter(|it| it.starts_with("GatewayMessage::")).collect();
-        assert!(pins.len() >= 8, "{pins:?}");
-        for pin in pins {
-            let words: Vec<_> = pin.splitn(3, ' ').collect();
-            let message: PeerMessage = serde_json::from_str(words[2]).expect(pin);
-            let bytes = postcard::to_stdvec(&message).expect("writing to memory cannot fail");
-            assert_eq!(bytes.iter().map(|it| format!("{it:02x}")).collect::<String>(), words[1]);
-            assert_eq!(postcard::from_bytes(&bytes), Ok(message));
-        }
-    }
 }

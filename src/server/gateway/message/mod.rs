@@ -23,10 +23,10 @@ pub struct ReadRequestId {
 
 /// The messages that one server sends another at once. The transport makes a frame of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct MessageBatch {
+pub struct MessageBatch {
     /// The core's messages, which are processed first.
-    pub(crate) raft: Vec<Message>,
-    pub(crate) gateway: Vec<PeerMessage>,
+    pub raft: Vec<Message>,
+    pub gateway: Vec<PeerMessage>,
 }
 
 impl MessageBatch {
@@ -38,7 +38,7 @@ impl MessageBatch {
 /// A message to another server that is not for its Raft core.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "legacy::WireMessage", into = "legacy::WireMessage")]
-pub(crate) enum PeerMessage {
+pub enum PeerMessage {
     /// Writes for the leader to append. The leader accepts part `n` of an attempt only after part
     /// `n - 1`, and no part after one that it has refused. So one gateway's writes enter the log in
     /// order.
@@ -147,7 +147,7 @@ fn check_command(
     incarnation: u64,
     command: &Command,
 ) -> Result<(), MalformedGatewayMessage> {
-    let request = encoding::check_shared(&command.0)?;
+    let request = encoding::check(&command.0)?;
     if (request.server, request.incarnation) != (from.0, incarnation) {
         let (server, incarnation) = (request.server, request.incarnation);
         return Err(MalformedGatewayMessage::NotItsOwn { from, server, incarnation });

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::transport::handshake::ClusterFault;
-use crate::transport::listener::accept_peer;
+use crate::transport::tests::accept_peer;
 
 fn optional(tls: PeerTls) -> PeerTls {
     PeerTls { is_required: false, ..tls }

@@ -12,7 +12,7 @@ fn link() -> (PeerLink, Inbound) {
     let acceptor = thread::spawn(move || accept_as_first(next_connection(&listener), Some(&first)));
     let (dialled, session) = dial_first(address, Some(&pki.server(CLUSTER, 2))).expect("a link");
     crate::transport::tests::prepare_for_filling(&dialled.stream);
-    link.install_stream(dialled.stream, session);
+    link.install(dialled.stream, session);
     (link, acceptor.join().expect("the acceptor does not panic").0.expect("a link"))
 }
 

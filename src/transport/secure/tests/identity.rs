@@ -16,7 +16,7 @@ fn greet(
     let connection = ClientConnection::new(Arc::clone(config), host).expect("a configuration");
     let session = complete(connection.into(), socket, deadline)?;
     let channel = Channel { socket, session: Some(&session) };
-    handshake::initiate_on(channel, version, claimed, ServerId(1), &History::default(), deadline)
+    handshake::initiate(channel, version, claimed, ServerId(1), &History::default(), deadline)
 }
 
 /// Certificates, each with the server that it certifies or the acceptor's reason for refusing it.
@@ -107,7 +107,7 @@ fn an_acceptor_cannot_answer_for_another_server() {
                 let session = secure_with_first(&socket, &second);
                 let channel = Channel { socket: &socket, session: Some(&session) };
                 let (version, ours) = (PEER_PROTOCOL_VERSION, identity(CLUSTER, 2));
-                handshake::initiate_on(channel, version, &ours, ServerId(3), &history, deadline)
+                handshake::initiate(channel, version, &ours, ServerId(3), &history, deadline)
             },
         );
         assert_fails(&dialled, "the certificate of n1 cannot speak for n3");

@@ -35,7 +35,7 @@ fn hello() -> Vec<u8> {
 fn greet(channel: Channel<'_>) -> Result<Identity, HandshakeError> {
     let ours = Identity { run_id: 5, ..identity(CLUSTER, 2) };
     let (history, deadline) = (History::default(), Instant::now() + TIMEOUT);
-    handshake::initiate_on(channel, PEER_PROTOCOL_VERSION, &ours, ServerId(1), &history, deadline)
+    handshake::initiate(channel, PEER_PROTOCOL_VERSION, &ours, ServerId(1), &history, deadline)
 }
 
 /// Server 3 sends variations of the hello of server 2. Most have a valid checksum, and some differ

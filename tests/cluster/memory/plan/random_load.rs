@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use fastrand::Rng;
-use raft_server::protocol::introspect::PeerState;
+use raft_server::internals::protocol::introspect::PeerState;
 
 use super::bystanders::{Bystanders, LONG_DEADLINE};
 use super::client::{Background, Outcome};

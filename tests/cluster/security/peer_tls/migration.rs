@@ -2,8 +2,8 @@
 
 use std::net::{TcpListener, TcpStream};
 
+use raft_server::internals::transport::listener::Opening;
 use raft_server::raft::types::ServerId;
-use raft_server::transport::listener::accept_peer;
 use rustix::process::Signal;
 
 use super::refusals::{NoHistory, connect, identity};
@@ -83,12 +83,13 @@ fn a_plain_link_is_replaced_once_the_peer_turns_out_to_speak_tls() {
     cluster.init(1);
     cluster.serve(1);
     let _plain = wait_for("a plain connection", LEADER_TIMEOUT, || {
-        accept_peer(next_connection(), &identity(&cluster, 2), &[ServerId(1)], &NoHistory).ok()
+        let opening = Opening::receive(next_connection().into(), None).ok()?;
+        opening.answer_hello(&identity(&cluster, 2), &[ServerId(1)], &NoHistory).ok()
     });
     wait_for_links(&cluster, 1, "2=plain");
 
     let _encrypted = connect(&cluster, 1, Some(cluster.authority().issue(&cluster.subject(2))), 2);
     let mut first_byte = [0];
     next_connection().peek(&mut first_byte).expect("a handshake");
-    assert!(raft_server::tls::is_handshake(first_byte[0]));
+    assert!(raft_server::internals::transport::tls::is_handshake(first_byte[0]));
 }

@@ -4,8 +4,9 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::time::Instant;
 
+use raft_server::internals::transport::channel::Channel;
+use raft_server::internals::transport::handshake::{self, PEER_PROTOCOL_VERSION, PeerHistory, Run};
 use raft_server::raft::types::ServerId;
-use raft_server::transport::handshake::{self, PEER_PROTOCOL_VERSION, PeerHistory, Run};
 
 use super::{peer_links, wait_for_links, wait_for_log};
 use crate::support::{Access, Authority, Cluster, Identity, REPLY_TIMEOUT, Stream, Subject};
@@ -43,8 +44,15 @@ fn hello(cluster: &Cluster, from: usize, to: usize) -> Vec<u8> {
     capture.shutdown(std::net::Shutdown::Write).expect("half-close");
     let (ours, to) = (identity(cluster, from), ServerId(to as u32));
     let deadline = Instant::now() + REPLY_TIMEOUT;
-    handshake::initiate(&socket, PEER_PROTOCOL_VERSION, &ours, to, &NoHistory, deadline)
-        .expect_err("nobody answers");
+    handshake::initiate(
+        Channel::plain(&socket),
+        PEER_PROTOCOL_VERSION,
+        &ours,
+        to,
+        &NoHistory,
+        deadline,
+    )
+    .expect_err("nobody answers");
     drop(socket);
     let mut bytes = Vec::new();
     capture.read_to_end(&mut bytes).expect("the hello");

@@ -40,7 +40,6 @@ use crate::transport::tls::TlsCredentials;
 
 /// What a server does if its data directory is empty or missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum WhenEmpty {
     /// It fails.
     Refuse,
