@@ -41,7 +41,7 @@ Examples:
   raft-server generate config --secure --hosts a,b,c > cluster.toml   one server on each host")]
 pub struct ConfigArguments {
     /// The names or IP addresses of the servers' hosts [default: three servers on 127.0.0.1]
-    #[arg(long, alias = "host", value_name = "HOST,...", value_delimiter = ',', num_args = 1..,
+    #[arg(long, value_name = "HOST,...", value_delimiter = ',', num_args = 1..,
         value_parser = parse_host)]
     hosts: Vec<String>,
     /// The cluster's id, which no other cluster may have [default: a random one]

@@ -35,7 +35,6 @@ pub enum Format {
     /// What Redis loads as dump.rdb
     Rdb,
     /// One JSON object for each key, each on a line
-    #[value(alias = "jsonl")]
     Json,
 }
 
