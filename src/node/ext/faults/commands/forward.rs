@@ -1,10 +1,9 @@
 //! Sends faults to other servers.
 //!
 //! A request goes to the peer port, on a connection of its own that a partition does not affect. It
-//! needs no password there. An older server is sent PARTITION and HEAL on its client port instead.
+//! needs no password there.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io;
 use std::thread;
 use std::time::Duration;
 
@@ -25,7 +24,6 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
 const CRASH_TIMEOUT: Duration = Duration::from_secs(4);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
-const REPLY_BYTES_MAX: u64 = 4096;
 
 /// Returns a line for each peer. They are told in parallel, so that they all enter slow motion
 /// within much less than an election timeout.
@@ -46,8 +44,7 @@ pub(super) fn forward(
     let too_old = || io::Error::other("its version is too old for this fault");
     let reply = match request_past_crash(node, member, &fault, timeout) {
         Ok(Some(reply)) => Ok(reply),
-        Ok(None) if is_new => Err(too_old()),
-        Ok(None) => send_command(&member.client, &format!("FAULT HERE {action}\n")),
+        Ok(None) => Err(too_old()),
         Err(DialError::Resolve { source, .. } | DialError::Connect { source, .. }) => Err(source),
         Err(DialError::Hello { source: HandshakeError::RefusedByPeer(reason), .. }) => {
             Err(io::Error::other(reason))
@@ -104,22 +101,4 @@ fn request_past_crash(
         }
         thread::sleep(RETRY_INTERVAL);
     }
-}
-
-/// Sends one line to a client port, and returns the text of the first line of the reply.
-fn send_command(address: &str, line: &str) -> io::Result<String> {
-    let unresolved = || io::Error::other("its name does not resolve");
-    let address = address.to_socket_addrs()?.next().ok_or_else(unresolved)?;
-    let mut stream = TcpStream::connect_timeout(&address, FORWARD_TIMEOUT)?;
-    stream.set_read_timeout(Some(FORWARD_TIMEOUT))?;
-    stream.set_write_timeout(Some(FORWARD_TIMEOUT))?;
-    stream.write_all(line.as_bytes())?;
-    for line in BufReader::new(stream.take(REPLY_BYTES_MAX)).lines() {
-        match line?.split_at_checked(1) {
-            Some(("+", text)) => return Ok(text.to_owned()),
-            Some(("-", error)) => return Err(io::Error::other(error.to_owned())),
-            _ => {} // the list header, `*1`
-        }
-    }
-    Err(io::Error::from(io::ErrorKind::UnexpectedEof))
 }
