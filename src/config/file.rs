@@ -99,14 +99,17 @@ impl ClusterConfig {
             ConfigError::Syntax { file: path.to_owned(), line, problem: problem.text }
         };
         let explain = |error, text: &str| locate(syntax_error(&error, text), text);
-        let text = text::with_line_feeds(text);
-        let text = text::clean(&text).map_err(|problem| locate(problem, &text))?;
+        // Files that were joined each bring their own byte order mark.
+        let lines = text.split('\n').map(|line| line.trim_matches(['\u{feff}', '\r']));
+        let text = lines.collect::<Vec<_>>().join("\n");
+        let checked = text::check_encoding(&text).and_then(|()| check_line_ends(&text));
+        checked.map_err(|problem| locate(problem, &text))?;
         let document = DeTable::parse(&text).map_err(|error| explain(error, &text))?;
-        let text = values::to_plain(&text, document.get_ref()).map_err(|it| locate(it, &text))?;
-        if text.trim().is_empty() {
+        if document.get_ref().is_empty() {
             let problem = "it is empty, or has only comments".to_owned();
             return Err(ConfigError::Invalid { file: path.to_owned(), problem });
         }
+        let text = values::to_plain(&text, document.get_ref()).map_err(|it| locate(it, &text))?;
         let mut file: ClusterConfig = toml::from_str(&text).map_err(|it| explain(it, &text))?;
         file.raw = toml::from_str(&text).map_err(|error| explain(error, &text))?;
         file.path = path.to_owned();
@@ -150,11 +153,23 @@ fn read_bounded(source: impl Read) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// Refuses a line that is really two. If the first is a comment, it would hide the second.
+fn check_line_ends(text: &str) -> Result<(), Problem> {
+    let (offset, cause) = match (text.find('\r'), text.find('\u{feff}')) {
+        (Some(offset), _) => (offset, "a line ends with CR alone; save the file with LF or CR LF"),
+        (None, Some(offset)) => (offset, "a byte order mark within a line; put a newline there"),
+        (None, None) => return Ok(()),
+    };
+    Err(Problem { offset, text: cause.to_owned() })
+}
+
 /// Rewords the TOML parser's message, and adds the likely cause.
 fn syntax_error(error: &toml::de::Error, text: &str) -> Problem {
     let offset = error.span().map_or(0, |span| span.start.min(text.len()));
     let begin = text.as_bytes()[..offset].iter().rposition(|byte| *byte == b'\n');
-    let line = text[begin.map_or(0, |newline| newline + 1)..].lines().next().unwrap_or_default();
+    // Without its comment. A `#` in a string ends the line too, which costs at most a hint.
+    let rest = &text[begin.map_or(0, |newline| newline + 1)..];
+    let line = rest.split(['\n', '#']).next().unwrap_or_default();
     let message = error.message().lines().collect::<Vec<_>>().join("; ");
     let message = message.replace("u64", "a whole number").replace("usize", "a whole number");
     let setting = line.split_once('=').map(|(key, value)| (key.trim(), value.trim()));

@@ -33,7 +33,7 @@ mod sections;
 mod security;
 pub(crate) mod small_file;
 mod suggest;
-mod text;
+pub(crate) mod text;
 pub(crate) mod times;
 mod units;
 mod validate;

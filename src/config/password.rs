@@ -73,30 +73,22 @@ pub fn read_password(path: &Path) -> Result<Password, ConfigError> {
 }
 
 fn parse(bytes: &[u8]) -> Result<Password, String> {
-    let not_utf8 = |what| format!("the password is not UTF-8 text: {what}; save it as UTF-8");
     let text = text::decode(bytes);
-    let text = text.trim_start_matches('\u{feff}').trim_matches('\n');
-    if text.contains('\0') {
-        return Err(not_utf8("the file is binary or UTF-32, or only a part of it is UTF-16"));
-    }
+    // Before the encoding, because the limit may have cut a character in two.
     if bytes.len() as u64 == FILE_BYTES_MAX {
         return Err(too_long());
     }
-    if text.contains('\u{fffd}') {
-        return Err(not_utf8("the file is binary, Latin-1 or Windows-1252"));
-    }
-    let mut lines: Vec<&str> = text.split('\n').collect();
-    if lines.len() > 1 {
-        // DOS tools end a file with a line that holds only Ctrl-Z.
-        lines.retain(|line| !line.chars().all(|it| it.is_whitespace() || is_invisible(it)));
-    }
+    text::check_encoding(&text).map_err(|problem| problem.text)?;
+    // A second mark and a CR without LF are not part of the passwords that clusters have stored.
+    let lines = text.trim_start_matches('\u{feff}').split(['\r', '\n']);
+    let lines: Vec<&str> = lines.filter(|line| !line.trim().is_empty()).collect();
     match lines[..] {
         [line] if line.len() > PASSWORD_BYTES_MAX => Err(too_long()),
-        [line] if !line.trim().is_empty() => Ok(Password::new(line)),
-        [] | [_] => Err("the password file is empty".to_owned()),
+        [line] => Ok(Password::new(line)),
+        [] => Err("the password file is empty".to_owned()),
         _ => Err(format!(
-            "a password file must have only one line, and this one has {}: remove any comment or \
-             user name, and join a password that was wrapped",
+            "a password file must have only one line, and this one has {}: remove any comment, \
+             user name or invisible line (such as Ctrl-Z), and join a password that was wrapped",
             lines.len()
         )),
     }

@@ -20,20 +20,17 @@ fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 }
 
 #[test]
-fn encodings_line_endings_and_spaces_do_not_change_the_meaning() {
+fn byte_order_marks_and_cr_lf_do_not_change_the_meaning() {
     let marked = format!("\u{feff}{SAMPLE}");
     let variants = [
         marked.clone().into_bytes(),
         marked.replace("[[server]]\n", "\u{feff}[[server]]\n").into_bytes(),
         utf16(&marked.replace('\n', "\r\n"), u16::to_le_bytes),
         utf16(&marked, u16::to_be_bytes),
-        utf16(SAMPLE, u16::to_le_bytes),
-        utf16(SAMPLE, u16::to_be_bytes),
+        format!("\u{feff}{marked}").into_bytes(),
         SAMPLE.replace('\n', "\r\n").into_bytes(),
-        SAMPLE.replace('\n', "\r").into_bytes(),
-        SAMPLE.replace(' ', "\u{a0}").into_bytes(),
-        format!("# it’s “ours” – 'all\n{SAMPLE}\u{1a}").into_bytes(),
-        [b"# caf\xe9\n", SAMPLE.as_bytes()].concat(),
+        SAMPLE.replace('\n', "\r\r\n").into_bytes(),
+        format!("# it’s “ours”\u{a0}– 'all\n{SAMPLE}").into_bytes(),
     ];
     let expected = load(SAMPLE.as_bytes()).expect("the sample is valid");
     for (number, bytes) in variants.iter().enumerate() {
@@ -53,11 +50,19 @@ fn strings_are_never_changed() {
 }
 
 #[test]
-fn an_ambiguous_encoding_is_named() {
+fn a_file_in_another_form_is_refused_with_its_cause() {
     let text = with("");
     let utf32: Vec<u8> = text.chars().flat_map(|it| u32::from(it).to_le_bytes()).collect();
     for (bytes, cause) in [
-        ([text.as_bytes(), b"data = \"caf\xe9\""].concat(), ":7: this line is not UTF-8"),
+        ([text.as_bytes(), b"data = \"caf\xe9\""].concat(), ":7: this is not UTF-8"),
+        ([b"# caf\xe9\n", text.as_bytes()].concat(), ":1: this is not UTF-8 (is it Latin-1"),
+        (utf16(&text, u16::to_le_bytes), "UTF-16 without a byte order mark"),
+        (utf16(&text, u16::to_be_bytes), "UTF-16 without a byte order mark"),
+        (text.replace('\n', "\r").into_bytes(), "CR alone"),
+        (text.replace(' ', "\u{a0}").into_bytes(), "no-break space"),
+        (text.replace(' ', "\u{3000}").into_bytes(), "typographic space"),
+        (format!("{text}\u{1a}").into_bytes(), "Ctrl-Z"),
+        (b"# nothing\r\n".to_vec(), "only comments"),
         ([text.as_bytes(), &utf16("# more\n", u16::to_le_bytes)].concat(), "UTF-16"),
         (utf32, "UTF-32"),
         (format!("{text}# end\u{feff}[teaching]\n").into_bytes(), "byte order mark"),
@@ -125,6 +130,7 @@ fn a_mistake_is_refused_with_its_cause() {
         (with("raft.election_ms = \"300-500\""), "two values"),
         (with("raft.election_ms = [300ms, 1s]"), "[\"300ms\", \"1s\"]"),
         (with("limits.store_bytes = 100MB"), "needs quotes: limits.store_bytes = \"100MB\""),
+        (with("limits.store_bytes = 1GB # it’s all"), "needs quotes: limits.store_bytes = \"1GB\""),
         (with("limits.store_bytes = \"1,5GB\""), "is not a size"),
         (with("limits.store_bytes = \"10000PB\""), "too large"),
         (with("storage.snapshot_age_s = \"1500ms\""), "not a multiple of 1s"),

@@ -48,9 +48,21 @@ fn a_password_file_is_one_line_however_it_was_saved() {
         fs::write(&file, bytes).expect("the directory is writable");
         read_password(&file).map_err(|error| error.to_string())
     };
-    let utf16: Vec<u8> = "\u{feff}pä ss\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let texts = ["pä ss", "pä ss\n", "pä ss\r\n\r\n", "\u{feff}pä ss\n", " \npä ss\r\n\t\r\n\x1a"];
-    for bytes in texts.map(str::as_bytes).into_iter().chain([&utf16[..]]) {
+    let utf16 = |text: &str, order: fn(u16) -> [u8; 2]| -> Vec<u8> {
+        text.encode_utf16().flat_map(order).collect()
+    };
+    let marked = [u16::to_le_bytes, u16::to_be_bytes].map(|it| utf16("\u{feff}pä ss\r\n", it));
+    let texts = [
+        "pä ss",
+        "pä ss\n",
+        "pä ss\r",
+        "pä ss\r\r\n",
+        "pä ss\r\n\r\n",
+        "\u{feff}pä ss\n",
+        "\u{feff}\u{feff}pä ss\n",
+        " \npä ss\r\n\t\r\n",
+    ];
+    for bytes in texts.map(str::as_bytes).into_iter().chain(marked.iter().map(Vec::as_slice)) {
         let password = read(bytes).expect("it has one line");
         assert_eq!(password.as_bytes(), "pä ss".as_bytes());
         assert_eq!(format!("{password:?}"), "Password(hidden)");
@@ -58,7 +70,10 @@ fn a_password_file_is_one_line_however_it_was_saved() {
     for (bytes, expected) in [
         (&b" \n"[..], "empty"),
         (b"hunter2\nhunter2\n", "one line"),
+        (b"hunter2\r\n\x1a", "Ctrl-Z"),
         (b"hunter2\xe4", "Latin-1"),
+        (&utf16("hunter2", u16::to_le_bytes), "UTF-16 without a byte order mark"),
+        (&utf16("hunter2", u16::to_be_bytes), "UTF-16 without a byte order mark"),
         (b"\xff\xfe\0\0h\0\0\0", "UTF-32"),
         (&b"hunter2".repeat(1000), "longer than"),
     ] {
