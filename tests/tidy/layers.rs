@@ -62,7 +62,7 @@ const LAYERS: [(&str, &[&str]); 35] = [
     ("dashboard", &["raft", "server::gateway::message"]),
     ("config::small_file", &[]),
     ("config", &["config::small_file", "config::redis_settings"]),
-    ("transport::tls", &["config::small_file"]),
+    ("transport::tls", &["config::small_file", "config::text"]),
     ("cli::client", &["transport::tls", "config::Password"]),
     ("cli::bench", &["cli::client", "cli::client::blocking", "cli::client::servers"]),
     ("storage::state_file", &["kv", "storage", "raft::types"]),

@@ -9,7 +9,6 @@
 //! |---|---|
 //! | `certificate.rs` | the names and dates in a certificate |
 //! | `pem.rs` | reads certificates and keys from files |
-//! | `der.rs` | converts binary files for that |
 //! | `verify.rs` | whether a certificate may speak for a peer |
 //! | `credentials.rs` | a server's TLS configurations, which can be reloaded |
 //! | `foreign.rs` | a client's configuration for a Redis, whose certificates others have made |
@@ -23,7 +22,6 @@
 
 mod certificate;
 mod credentials;
-mod der;
 mod encryption;
 mod explain;
 pub(crate) mod foreign;

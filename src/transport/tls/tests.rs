@@ -159,6 +159,7 @@ fn pem_files_are_read_however_they_were_saved() {
         (format!("\u{feff}{}", pem.replace('\n', "\r\n")), 1),
         (format!("subject=é\n  {}", pem.replace('\n', " \n  ")), 1),
         (format!("{pem}{pem}"), 2),
+        (format!("\u{feff}{pem}\r\n").repeat(2), 2),
     ];
     for (bytes, count) in texts.map(|(it, n)| (it.into_bytes(), n)).into_iter().chain([(utf16, 1)])
     {

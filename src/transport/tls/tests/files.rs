@@ -5,27 +5,13 @@ use std::os::unix::fs::symlink;
 use super::*;
 
 #[test]
-fn a_certificate_and_its_key_are_read_in_any_form() {
+fn a_certificate_and_its_key_may_share_a_file() {
     let site = Site::new();
-    let issued = site.issue("c", 1, days(1));
-    site.install(&issued);
-    let chain = pem::certificates(&site.path("cert")).expect("it is PEM");
-    let key = pem::key(&site.path("key")).expect("it is PEM");
-    let Issued { certificate, key: key_pem } = &issued;
-    let as_text = |change: &dyn Fn(&str) -> String| {
-        [certificate, key_pem].map(|text| change(text).into_bytes())
-    };
-    for [certificate, key] in [
-        [chain[0].to_vec(), key.secret_der().to_vec()],
-        [[&chain[0][..], b"\r\n"].concat(), [key.secret_der(), b"\n"].concat()],
-        as_text(&|_| format!("{key_pem}{certificate}")),
-        as_text(&|_| format!("{}{key_pem}", certificate.trim())),
-        as_text(&|text| text.replace('\n', " ")),
-        as_text(&|text| format!("{text:?}")),
-    ] {
-        site.write("cert", certificate);
-        site.write("key", key);
-        site.load(1).expect("it is only another form");
+    let Issued { certificate, key } = site.issue("c", 1, days(1));
+    for both in [format!("{key}{certificate}"), format!("{}{key}", certificate.trim())] {
+        site.write("cert", &both);
+        site.write("key", &both);
+        site.load(1).expect("each is found beside the other");
     }
 }
 
@@ -35,16 +21,18 @@ fn an_unusable_file_is_refused_with_its_cause() {
     let issued = site.issue("c", 1, days(1));
     let (ca, Issued { certificate, key }) = (&site.authority.own().certificate, &issued);
     let ca_der = pem::certificates(&site.path("ca")).expect("it is PEM");
+    let appended_utf16 = ca.encode_utf16().flat_map(u16::to_le_bytes);
     let commented: String = ca.lines().map(|line| format!("# {line}\n")).collect();
     for (file, contents, cause) in [
         ("cert", format!("{ca}{certificate}").into_bytes(), "out of order"),
-        ("cert", key.clone().into_bytes(), "but a private key"),
-        ("cert", certificate.replace("-----", "—–").into_bytes(), "five plain dashes"),
-        ("cert", b"\xfe\xed\xfe\xed\0\0\0\x02".to_vec(), "Java keystore"),
-        ("key", certificate.clone().into_bytes(), "but a certificate"),
+        ("cert", key.clone().into_bytes(), "no certificate in PEM form"),
+        ("cert", certificate.replace("-----", "—–").into_bytes(), "starts with -----BEGIN"),
+        ("cert", certificate.replace('\n', " ").into_bytes(), "line breaks"),
+        ("key", certificate.clone().into_bytes(), "no private key in PEM form"),
         ("key", key.replace("PRIVATE", "ENCRYPTED PRIVATE").into_bytes(), "passphrase"),
         ("key", key.as_bytes()[..100].to_vec(), "cut off"),
-        ("ca", ca_der[0][..100].to_vec(), "cut off"),
+        ("ca", ca_der[0].to_vec(), "`openssl x509 -inform der`"),
+        ("ca", ca.bytes().chain(appended_utf16).collect(), "another encoding"),
         ("ca", commented.into_bytes(), "no certificate"),
     ] {
         site.install(&issued);
