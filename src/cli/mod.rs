@@ -173,8 +173,7 @@ enum Command {
 /// it, so that another commit does not make cargo compile the library and all its tests again.
 pub fn run(commit: Option<&str>) -> ExitCode {
     log_format::select_early();
-    let checked = connection::check_no_password(std::env::args_os());
-    if let Err(failure) = checked.and_then(|()| values::check_dashes(std::env::args_os())) {
+    if let Err(failure) = connection::check_no_password(std::env::args_os()) {
         return failure.report();
     }
     let arguments = match Arguments::try_parse() {

@@ -99,7 +99,7 @@ fn a_dash_is_refused_where_it_cannot_work() {
         ("restore - --config - --id 1", 2, "both"),
         ("init --id 1 --data -", 3, "cannot be a data directory"),
         ("init --id 1 --config -", 3, "empty"),
-        ("backup –to - localhost:1", 2, "typographic dash"),
+        ("backup –to - localhost:1", 2, "--to"),
         ("bench --value-bytes 5MiB localhost:1", 2, "5242880 is not from 1"),
         ("bench --timeout-ms 3m localhost:1", 2, "180000 is not from 1"),
         ("bench --seconds 8d localhost:1", 2, "longer than a week"),
