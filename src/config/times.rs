@@ -7,18 +7,13 @@ use time::format_description::well_known::Rfc3339;
 
 const SECOND_NS: u128 = 1_000_000_000;
 
-/// The names of each unit, and its length in nanoseconds. A month has 30.44 days, a year 365.25.
-const UNITS: [(&[&str], u128); 10] = [
-    (&["ns", "nsec", "nanos"], 1),
-    (&["us", "µs", "usec"], 1_000),
-    (&["ms", "msec", "millis"], 1_000_000),
-    (&["s", "sec", "secs", "second", "seconds"], SECOND_NS),
-    (&["m", "min", "mins", "minute", "minutes"], 60 * SECOND_NS),
-    (&["h", "hr", "hrs", "hour", "hours"], 3_600 * SECOND_NS),
-    (&["d", "day", "days"], 86_400 * SECOND_NS),
-    (&["w", "wk", "wks", "week", "weeks"], 604_800 * SECOND_NS),
-    (&["M", "month", "months"], 2_630_016 * SECOND_NS),
-    (&["y", "yr", "yrs", "year", "years"], 31_557_600 * SECOND_NS),
+/// Each unit, and its length in nanoseconds.
+const UNITS: [(&str, u128); 5] = [
+    ("ms", 1_000_000),
+    ("s", SECOND_NS),
+    ("m", 60 * SECOND_NS),
+    ("h", 3_600 * SECOND_NS),
+    ("d", 86_400 * SECOND_NS),
 ];
 
 /// Parses a sum of numbers with units, such as `250ms`, `1.5s` or `1h 30m`.
@@ -29,7 +24,7 @@ pub(crate) fn parse_duration_ns(text: &str) -> Option<u128> {
         let (number, tail) = rest.split_at(rest.find(char::is_alphabetic)?);
         rest = tail.trim_start_matches(char::is_alphabetic);
         let unit = tail.strip_suffix(rest)?;
-        let (_, unit_ns) = UNITS.iter().find(|(names, _)| names.contains(&unit))?;
+        let (_, unit_ns) = UNITS.iter().find(|(name, _)| *name == unit)?;
         total_ns = total_ns.checked_add(multiply(number, *unit_ns)?)?;
     }
     (!text.is_empty()).then_some(total_ns)
@@ -79,17 +74,14 @@ mod tests {
         for (text, ms) in [
             ("250ms", 250),
             ("1.5s", 1_500),
-            (" 1h 30 min ", 5_400_000),
-            ("1 000 msec", 1_000),
-            ("2000µs", 2),
-            ("1week1d", 8 * 86_400_000),
-            ("1M", 2_630_016_000),
-            ("0.5years", 15_778_800_000),
+            (" 1h 30 m ", 5_400_000),
+            ("1 000 ms", 1_000),
+            ("7d", 7 * 86_400_000),
         ] {
             assert_eq!(parse_duration_ns(text), Some(ms * 1_000_000), "{text}");
         }
-        let too_long = format!("{}y", u128::MAX);
-        for text in ["", " ", "5", "s", "1h30", "5S", "-1s", "1,5s", "1.2.3s", "1.5ns", &too_long] {
+        let too_long = format!("{}d", u128::MAX);
+        for text in ["", " ", "5", "s", "1h30", "5S", "-1s", "1,5s", "1.2.3s", "1M", &too_long] {
             assert_eq!(parse_duration_ns(text), None, "{text}");
         }
     }
