@@ -1,10 +1,10 @@
-//! The memory and processor time of this process, from `/proc`.
+//! The memory and processor time of this process.
 
 use std::fs;
 use std::time::Duration;
 
-/// The unit of the times in `/proc/self/stat`, whatever the frequency of the kernel's own timer.
-const CLOCK_TICK_MS: u64 = 10;
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::{TimeVal, TimeValLike};
 
 /// A field is `None` on a system that does not report it.
 pub struct ProcessUsage {
@@ -16,28 +16,24 @@ pub struct ProcessUsage {
 
 impl ProcessUsage {
     pub fn read() -> ProcessUsage {
-        let [status, stat] = ["/proc/self/status", "/proc/self/stat"].map(read);
-        // The second field is the program's name in parentheses, which may contain spaces.
-        let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
-        let cpu = |field: usize| {
-            let ticks: u64 = fields.clone().nth(field - 3)?.parse().ok()?;
-            Some(Duration::from_millis(ticks * CLOCK_TICK_MS))
-        };
+        // `sysinfo` reports neither the peak, nor user and system time separately.
+        let status = fs::read("/proc/self/status").unwrap_or_default();
+        let status = String::from_utf8_lossy(&status);
+        let usage = getrusage(UsageWho::RUSAGE_SELF).ok();
+        let duration = |time: TimeVal| Duration::from_micros(time.num_microseconds() as u64);
         ProcessUsage {
             resident_bytes: bytes(&status, "VmRSS:"),
             peak_resident_bytes: bytes(&status, "VmHWM:"),
-            user_cpu: cpu(14),
-            system_cpu: cpu(15),
+            user_cpu: usage.map(|usage| duration(usage.user_time())),
+            system_cpu: usage.map(|usage| duration(usage.system_time())),
         }
     }
 }
 
 pub fn system_memory_bytes() -> Option<u64> {
-    bytes(&read("/proc/meminfo"), "MemTotal:")
-}
-
-fn read(file: &str) -> String {
-    String::from_utf8_lossy(&fs::read(file).unwrap_or_default()).into_owned()
+    let mut system = sysinfo::System::new();
+    system.refresh_memory();
+    Some(system.total_memory()).filter(|bytes| *bytes > 0)
 }
 
 /// The size in a line such as `VmRSS:  5120 kB`.
