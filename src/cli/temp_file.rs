@@ -3,15 +3,17 @@
 
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
+
+use tempfile::NamedTempFile;
 
 use super::exit::{Failure, cannot};
 use super::files::parent;
 
 /// A complete and durable file under a temporary name. It is removed unless it is published.
 pub struct TempFile {
-    temporary: PathBuf,
+    temporary: NamedTempFile,
     path: PathBuf,
 }
 
@@ -28,14 +30,16 @@ impl TempFile {
         create_directory(parent(path))?;
         // A link stays a link: what it points to is replaced.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-        let temporary = path.with_added_extension(format!("{:016x}.tmp", fastrand::u64(..)));
-        let mut file = File::options().write(true).create_new(true).mode(mode).open(&temporary)?;
-        let temp_file = TempFile { temporary, path };
-        if let Ok(old) = fs::metadata(&temp_file.path) {
-            keep_access(&file, &old)?;
+        let temporary = tempfile::Builder::new()
+            .permissions(Permissions::from_mode(mode))
+            .tempfile_in(parent(&path))?;
+        let mut file = temporary.as_file();
+        if let Ok(old) = fs::metadata(&path) {
+            keep_access(file, &old)?;
         }
         file.write_all(text.as_bytes())?;
-        file.sync_all().map(|()| temp_file)
+        file.sync_all()?;
+        Ok(TempFile { temporary, path })
     }
 }
 
@@ -52,16 +56,13 @@ fn keep_access(file: &File, old: &Metadata) -> io::Result<()> {
     Ok(())
 }
 
-impl Drop for TempFile {
-    fn drop(&mut self) {
-        let _already_renamed = fs::remove_file(&self.temporary);
-    }
-}
-
 /// Gives the files their names, in order. A full disk cannot separate a key from its certificate,
 /// because both are written before either is renamed.
 pub fn publish<const N: usize>(files: [TempFile; N]) -> Result<(), Failure> {
-    files.iter().try_for_each(|temp_file| rename(&temp_file.temporary, &temp_file.path))
+    files.into_iter().try_for_each(|TempFile { temporary, path }| {
+        let renamed = temporary.persist(&path).map_err(io::Error::from);
+        renamed.and_then(|_| sync_parent(&path)).map_err(cannot("write", &path))
+    })
 }
 
 pub fn rename(from: &Path, to: &Path) -> Result<(), Failure> {
