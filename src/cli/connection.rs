@@ -192,8 +192,7 @@ impl ConnectionArguments {
         let sections = file.servers.iter().map(|server| file.auth_of(server.id));
         let sections = sections.collect::<Result<Vec<_>, _>>()?;
         let paths = sections.into_iter().filter_map(|auth| auth.password_file);
-        let path =
-            paths.min_by_key(|path| !path.exists()).or(image::password_file(&file.cluster.id));
+        let path = paths.min_by_key(|path| !path.exists()).or_else(image::password_file);
         path.map(|path| login_from_file(user, &path)).transpose()
     }
 }

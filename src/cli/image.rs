@@ -1,5 +1,5 @@
-//! What the container image needs: a single server if no `cluster.toml` is mounted, and a health
-//! check that works without other programs.
+//! What the container image needs: a single server if no `cluster.toml` is mounted, a first
+//! password from the environment, and a health check that works without other programs.
 //!
 //! The image contains the single server's configuration, and names it in a variable. Every command
 //! falls back to that file, so the tools work in the container too.
@@ -12,7 +12,6 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Path, PathBuf};
 
 use super::exit::{CONFIG, FAILED, Failure, OK, failed};
-use super::output;
 use crate::config::naming::configured_cluster;
 use crate::config::{ConfigOverrides, Password, ServerConfig};
 use crate::storage::directory::read_identity;
@@ -43,24 +42,26 @@ pub fn or_single(config: PathBuf) -> PathBuf {
     single_config().filter(|_| is_absent).unwrap_or(config)
 }
 
-pub fn password_file(cluster: &str) -> Option<PathBuf> {
-    variable("RAFT_PASSWORD_FILE").filter(|_| cluster == SINGLE_CLUSTER).map(PathBuf::from)
+/// The password file that the environment names, in the image only.
+pub fn password_file() -> Option<PathBuf> {
+    single_config().and(variable("RAFT_PASSWORD_FILE")).map(PathBuf::from)
 }
 
-/// Gives the single server its first password, or requires the choice to have none.
+/// In the image, takes the first password from the environment, unless the configuration has one.
+/// The single server needs either a password or the choice to have none.
+///
+/// Elsewhere, RAFT_PASSWORD is only the tools' login, and may be meant for another cluster.
 pub fn protect(config: &ServerConfig) -> Result<ServerConfig, Failure> {
     let mut config = config.clone();
     if single_config().is_none() || config.auth.password_file.is_some() {
         return Ok(config);
     }
     // The id, and not the path, so that an edited copy of the file needs a password too.
-    if config.cluster != SINGLE_CLUSTER {
-        if variable("RAFT_PASSWORD").or(variable("RAFT_PASSWORD_FILE")).is_some() {
-            output::warn("RAFT_PASSWORD protects only the single server: set [auth] password_file");
-        }
-        return Ok(config);
-    }
-    if let Some(identity) = read_identity(&config.data).ok().filter(|_| !has_single(&config.data)) {
+    let is_single = config.cluster == SINGLE_CLUSTER;
+    if is_single
+        && !has_single(&config.data)
+        && let Ok(identity) = read_identity(&config.data)
+    {
         let text = format!(
             "the volume belongs to the cluster {}: mount its /etc/raft-server/cluster.toml",
             identity.cluster_id
@@ -70,9 +71,9 @@ pub fn protect(config: &ServerConfig) -> Result<ServerConfig, Failure> {
     if let Some(password) = variable("RAFT_PASSWORD") {
         let invalid = |why| Failure::new(CONFIG, format!("RAFT_PASSWORD: {why}"));
         config.first_password = Some(Password::checked(password.into_vec()).map_err(invalid)?);
-    } else if let Some(path) = password_file(&config.cluster) {
+    } else if let Some(path) = password_file() {
         config.auth.password_file = Some(path);
-    } else if variable("RAFT_NO_PASSWORD").is_none_or(|choice| choice != "yes") {
+    } else if is_single && variable("RAFT_NO_PASSWORD").is_none_or(|choice| choice != "yes") {
         return Err(Failure::new(CONFIG, NEEDS_PASSWORD));
     }
     Ok(config)

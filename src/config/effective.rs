@@ -69,7 +69,7 @@ pub struct ServerConfig {
     pub backup: Backup,
     /// The same three sections as they are in the file.
     pub(super) as_written: (Option<Tls>, Auth, Backup),
-    /// Takes the place of `[auth] password_file`, for the image's single server.
+    /// Takes the place of `[auth] password_file`, in the container image.
     pub(crate) first_password: Option<Password>,
     /// What the file has in the places that [`ServerConfig::set_server`] has changed.
     pub(super) original_blocks: BTreeMap<u32, Option<Addresses>>,

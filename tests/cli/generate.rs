@@ -129,32 +129,18 @@ fn a_browser_reaches_each_server_of_a_compose_file_at_its_published_port() {
 }
 
 #[test]
-fn the_entry_point_of_a_compose_file_turns_the_password_variables_into_a_setting() {
+fn the_entry_point_of_a_compose_file_writes_the_configuration_unchanged() {
     let text = generate(&["compose"]);
     let between = |start, end| text.split(start).nth(1).and_then(|it| it.split(end).next());
     let config = between("CLUSTER_TOML: |\n", "  entrypoint:").expect("a configuration");
+    let config = format!("{config}[auth]\npassword_file = '/%s $own\\n'");
     let script = between("    - |\n", "    - raft-server").expect("a script").replace("$$", "$");
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("cluster.toml");
-    let password_file_with = |own_lines: &str, variable: &str| {
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", &script, "true"]).env("CLUSTER_TOML", format!("{config}{own_lines}"));
-        shell.env_remove("RAFT_PASSWORD").envs(variable.split_once('='));
-        assert_eq!(run(shell.env("RAFT_SERVER_CONFIG", &path)).0, Some(0));
-        ClusterConfig::load(&path).expect("a valid file").auth.password_file
-    };
-    for (own_lines, expected) in [
-        ("[auth]\npassword_file = '/own'", "/own"),
-        (" [auth] # without password_file\ntimeout_ms = 5000", "/run/pw"),
-    ] {
-        let found = password_file_with(own_lines, "RAFT_PASSWORD_FILE=/run/pw");
-        assert_eq!(found, Some(expected.into()), "{own_lines}");
-    }
-    let password_file = |variable| password_file_with("", variable);
-    assert_eq!(password_file(""), None);
-    assert_eq!(password_file("RAFT_PASSWORD_FILE=/run/pw"), Some("/run/pw".into()));
-    let written = password_file("RAFT_PASSWORD=%s \"$x\\n").expect("a password");
-    assert_eq!(std::fs::read_to_string(written).expect("a file"), "%s \"$x\\n");
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", &script, "true"]).env("CLUSTER_TOML", &config);
+    assert_eq!(run(shell.env("RAFT_SERVER_CONFIG", &path)).0, Some(0));
+    assert_eq!(std::fs::read_to_string(path).expect("a file"), config);
 }
 
 #[test]

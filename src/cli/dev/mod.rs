@@ -177,7 +177,8 @@ impl Cluster {
                 command.env_remove(name);
             }
         }
-        command.env_remove("RAFT_PASSWORD").env_remove("REDISCLI_AUTH");
+        command.env_remove("RAFT_PASSWORD").env_remove("RAFT_PASSWORD_FILE");
+        command.env_remove("REDISCLI_AUTH");
         // In a process group of its own, it does not get the terminal's Ctrl-C in addition to our
         // SIGTERM. A second signal would make a server skip its graceful shutdown.
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()).process_group(0);

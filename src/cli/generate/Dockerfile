@@ -6,7 +6,8 @@ ${instructions}
 # the variable RAFT_PASSWORD, RAFT_PASSWORD_FILE or RAFT_NO_PASSWORD=yes.
 #
 # For a cluster, mount cluster.toml at /etc/raft-server/cluster.toml. The container's host name, or
-# the variable RAFT_SERVER_ID, selects its [[server]].
+# the variable RAFT_SERVER_ID, selects its [[server]]. The password variables apply unless the
+# file sets [auth] password_file.
 ${build}
 FROM debian:stable-slim
 COPY ${binary} /usr/local/bin/raft-server

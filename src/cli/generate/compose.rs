@@ -15,21 +15,6 @@ const OPEN_NOTES: &str = "\
 # network can read and write all keys. To require a password, add RAFT_PASSWORD or
 # RAFT_PASSWORD_FILE to the environment below.";
 
-/// Lines of the entry point. They turn the variables of the image's single server into a setting,
-/// unless the user has written that setting. The user may also have an `[auth]` without it.
-const PASSWORD_FROM_VARIABLES: &str = r#"      if [ -n "$$RAFT_PASSWORD" ]; then
-        RAFT_PASSWORD_FILE=$${RAFT_SERVER_CONFIG%/*}/password
-        (umask 077; printf %s "$$RAFT_PASSWORD" > "$$RAFT_PASSWORD_FILE")
-      fi
-      if [ -n "$$RAFT_PASSWORD_FILE" ] &&
-        ! grep -q '^[^#]*password_file[" ]*=' "$$RAFT_SERVER_CONFIG"
-      then
-        printf '%s\n' "$$CLUSTER_TOML" | awk -v line="password_file = \"$$RAFT_PASSWORD_FILE\"" '
-          { print } /^[ \t]*\[ *auth *\]/ { print line; found = 1 }
-          END { if (!found) print "[auth]\n" line }' > "$$RAFT_SERVER_CONFIG"
-      fi
-"#;
-
 const SECURE_NOTES: &str = "\
 # First create the certificates and the password beside this file:
 #
@@ -103,7 +88,6 @@ pub fn text(arguments: &ComposeArguments) -> Result<String, Failure> {
         ("notes", if *secure { SECURE_NOTES } else { OPEN_NOTES }),
         ("image", &image),
         ("config", &indented(&config, 6)),
-        ("password", if *secure { "" } else { PASSWORD_FROM_VARIABLES }),
         ("memory", &format!("{}m", memory.div_ceil(1 << 20))),
         ("dependency", if_secure(SECRETS_DEPENDENCY)),
         ("services", &services),

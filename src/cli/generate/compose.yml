@@ -9,6 +9,8 @@ ${notes}
 x-server: &server
   image: ${image}
   environment:
+    # The server reads the password variables only if this is set, whichever Dockerfile was used.
+    RAFT_SINGLE_CONFIG: /etc/raft-server-single.toml
     CLUSTER_TOML: |
 ${config}
   entrypoint:
@@ -16,7 +18,7 @@ ${config}
     - -ec
     - |
       printf %s "$$CLUSTER_TOML" > "$$RAFT_SERVER_CONFIG"
-${password}      exec "$$0" "$$@"
+      exec "$$0" "$$@"
     - raft-server
   command: ["serve", "--bootstrap"]
   tmpfs: ["/etc/raft-server:uid=10001,mode=700"]

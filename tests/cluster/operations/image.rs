@@ -67,6 +67,33 @@ fn the_single_server_is_open_only_by_choice() {
 }
 
 #[test]
+fn a_mounted_file_takes_its_first_password_from_the_variables_unless_it_has_its_own() {
+    for (variable, section, password) in [
+        ("RAFT_PASSWORD=secret", "", "secret"),
+        ("RAFT_PASSWORD_FILE=file", "[auth]\ntimeout_ms = 5000", "secret"),
+        ("RAFT_PASSWORD_FILE=file", "[auth]\npassword_file = 'own'", "own-secret"),
+    ] {
+        let cluster = build();
+        let single = fs::read_to_string(cluster.path().join("raft-server-single.toml"));
+        let config = single.expect("the step wrote it").replace("single-container", "blue");
+        let mount = cluster.path().join("etc/raft-server");
+        fs::create_dir_all(&mount).expect("a writable directory");
+        fs::write(mount.join("cluster.toml"), config + section).expect("a writable directory");
+        fs::write(mount.join("own"), "own-secret\n").expect("a writable directory");
+        fs::write(cluster.path().join("file"), "secret\n").expect("a writable directory");
+        cluster.spawn(1, container(&cluster, variable, "serve --bootstrap --id 1"));
+        wait_for("it is ready", LEADER_TIMEOUT, || {
+            let health = finish(&mut container(&cluster, "", "container-health --ready"));
+            health.status.success().then_some(())
+        });
+        let mut client = Connection::open(&cluster.address(1));
+        assert!(client.call("SET k v").starts_with("-NOAUTH"), "{variable} {section}");
+        assert!(client.call(&format!("AUTH {password}")).starts_with("+OK"), "{section}");
+        succeed(&mut container(&cluster, variable, "backup --to blue.snap"));
+    }
+}
+
+#[test]
 fn the_single_server_does_not_stand_in_for_a_member_of_a_cluster() {
     let cluster = build();
     assert_refused(&cluster, "RAFT_SERVER_CONFIG=mistyped.toml", "mistyped.toml");
