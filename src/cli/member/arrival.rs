@@ -1,4 +1,4 @@
-//! Waits for an admitted server, and says what it is waiting for.
+//! Waits for an admitted server to catch up, and reports its progress.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,12 @@ use super::{Context, Wait, reachability};
 use crate::cli::exit::{FAILED, FALSE, Failure};
 use crate::cli::output;
 
-/// A server that is running connects within this time after its admission, and the leader connects
-/// to it within this time after that.
+/// The time allowed for a running server to connect to the leader after its admission. The leader
+/// then has the same time to connect back to that server.
 pub const APPEARANCE: Duration = Duration::from_secs(4);
 
-/// Waits until the server votes or, as a read replica, has caught up, unless it is not running or
-/// cannot be reached. Returns what to report.
+/// Waits until the server is a voter, or until a read replica has caught up, and returns the text
+/// to print. It may stop early if the server is not running or cannot be reached.
 pub fn wait(context: &mut Context, id: u32) -> Result<String, Failure> {
     let (start, mut has_appeared, mut promoted_at) = (Instant::now(), false, None);
     let (mut unreachable_since, mut earlier_commit) = (None, None);
@@ -30,7 +30,8 @@ pub fn wait(context: &mut Context, id: u32) -> Result<String, Failure> {
         promoted_at = promoted_at.filter(|(term, _)| *term == report.term);
         let problem = reachability::problem(member).filter(|_| member.connected);
         unreachable_since = problem.as_ref().and(unreachable_since.or(Some(Instant::now())));
-        // Under load, a distant replica never has the latest commit index.
+        // Under load, a distant replica never reaches the latest commit index. It therefore counts
+        // as caught up at the commit index of the first report.
         let target = *earlier_commit.get_or_insert(report.commit);
         let progress = if member.state == MemberState::Voter {
             let (_, index) = *promoted_at.get_or_insert((report.term, report.last_index));
@@ -61,7 +62,8 @@ pub fn wait(context: &mut Context, id: u32) -> Result<String, Failure> {
     }
 }
 
-/// The leader uses only the peer address, so it cannot tell.
+/// Warns if the member's client address is unreachable from here. The leader connects only to the
+/// peer address, so its report cannot reveal this problem.
 pub fn warn_if_closed_to_clients(context: &Context, member: &MemberReport) {
     if let Some(warning) = reachability::client_warning(member, &context.cluster.servers.connector)
     {

@@ -14,10 +14,10 @@ use super::{Member, partition_point};
 use crate::config::limits::{PACKED_ELEMENT_BYTES_MAX, PACKED_SORTED_SET_MEMBERS_MAX};
 use crate::kv::digest::Sum;
 
-/// A longer member is not inline, so that the two trees share it.
+/// A longer member gets an allocation of its own, which the two trees share.
 pub(super) const INLINE_MEMBER_BYTES_MAX: usize = PACKED_ELEMENT_BYTES_MAX;
 
-/// Finding and removing one member takes about as long as copying this many.
+/// Finding and removing one member takes about as long as copying this many members.
 const SEARCH_STEPS: usize = 8;
 
 #[derive(Clone, Debug)]
@@ -130,8 +130,8 @@ impl SortedSet {
     /// The number of members for which `is_before` holds. They must precede all others; if they do
     /// not, the result is some rank that is the same on all servers.
     pub(in crate::kv) fn partition_point(&self, is_before: &dyn Fn(&[u8], f64) -> bool) -> usize {
-        // A descent of the tree would be faster, but would ask about members that depend on its
-        // shape.
+        // Descending the tree would be faster, but the members passed to `is_before` would then
+        // depend on the tree's shape, which can differ between servers.
         partition_point(self.len(), &|rank| {
             let (member, score) = self.nth(rank);
             is_before(&member, score)
@@ -222,14 +222,18 @@ impl Trees {
         Trees::of(by_score).expect("the members are distinct")
     }
 
-    /// Adds the other tree. Fails if two entries have the same name.
+    /// Builds `by_name` from `by_score`. Fails if two entries have the same name.
     pub(super) fn of(by_score: Tree) -> Result<Trees, &'static str> {
         let by_name = Tree::collect(Trees::LAYOUT, sorted_by_name(&by_score)?.into_iter());
         Ok(Trees { sum: by_score.iter().map(entry_hash).collect(), by_score, by_name })
     }
 
-    /// Like [`Tree::defragment`]. The positions cover each tree in turn, and then the long members,
-    /// which neither tree can move alone.
+    /// Moves a part of the set to new allocations. Returns the position to continue at, or `None`
+    /// at the end.
+    ///
+    /// There are three passes of `len` positions each: `by_score`, `by_name`, and the long members.
+    /// Both trees point to the same allocation of a long member, so the third pass copies that
+    /// member once and updates both trees.
     pub(super) fn defragment(&mut self, position: usize, work_bytes: &mut usize) -> Option<usize> {
         let len = self.by_score.len();
         match (position / len, position % len) {

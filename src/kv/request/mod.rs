@@ -107,7 +107,8 @@ pub struct Watch {
     pub existed: bool,
 }
 
-/// The limit on the store at the server that has accepted a write.
+/// The size limit of the store, as set on the server that accepted a write. It travels in the log
+/// entry, so that every server applies the same limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StoreLimit {
     /// The [nominal size](crate::kv::StateMachine::nominal_bytes) at which the store is full.
@@ -116,21 +117,24 @@ pub struct StoreLimit {
     pub(crate) reserve_bytes: u64,
 }
 
-/// Makes the state machine hold what a write pops, until its client has received it.
+/// Asks the state machine to keep the elements that a write pops until the server confirms that the
+/// client has received them. If the reply is lost, the elements can then be put back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PopHold {
     /// Identifies the write among the pops of its server's incarnation.
     pub(crate) number: u64,
-    /// The numbers of earlier pops that have been received.
+    /// The numbers of earlier pops whose replies have reached their clients. The state machine can
+    /// drop the elements of those pops.
     pub(crate) confirmed: Vec<u64>,
 }
 
-/// What the server that has accepted a write adds to it, from cluster version 7 on.
+/// Extra fields that the accepting server puts in a write's log entry, from cluster version 7 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Annotations {
-    /// For a write that [pops](Proposal::pops), with `redeliver_pops`.
+    /// Present if the write [pops](Proposal::pops) elements and `redeliver_pops` is on.
     pub(crate) hold: Option<PopHold>,
-    /// For a write that [drains](Proposal::drains) the store, and is accepted even if that is full.
+    /// Present if the write [drains](Proposal::drains) the store. Such a write is accepted even
+    /// when the store is full.
     pub(crate) limit: Option<StoreLimit>,
 }
 
@@ -183,7 +187,8 @@ impl Statement {
         matches!(&self.action, Action::Call(call) if call.spec().has(Flag::Pops))
     }
 
-    /// Whether it takes something that others then wait for, so that its client must get the reply.
+    /// Whether the statement takes a job or a lock. If its reply were lost, the client would hold
+    /// something without knowing it, and other clients would wait.
     pub(crate) fn takes_job_or_lock(&self) -> bool {
         use Condition::IfAbsent;
         match &self.action {

@@ -24,7 +24,9 @@ impl Snapshots {
 }
 
 impl Raft {
-    /// Reports that `Recovered::snapshot` was only the log's base, `bytes` after this `snapshot`.
+    /// Call it after a restart in which `Recovered::snapshot` named the base of an early-compacted
+    /// log and not a snapshot file. `snapshot` is the newest snapshot on disk, and `bytes` is the
+    /// size of the entries between that snapshot and the base.
     pub(crate) fn resume_early_compaction(&mut self, snapshot: SnapshotId, bytes: u64) {
         self.log.count_bytes_before_base(bytes);
         let file_bytes = self.snapshots.newest_file_bytes;
@@ -62,7 +64,8 @@ impl Raft {
         leader.learner.is_some() || self.awaited(leader).any(|it| it.snapshots_in_a_row > 0)
     }
 
-    /// The followers for which entries are kept.
+    /// The followers that must have an entry before it counts as fully replicated: all except
+    /// silent read replicas.
     fn awaited<'a>(&'a self, leader: &'a Leader) -> impl Iterator<Item = &'a Progress> {
         let is_ignored = |server| leader.read_replicas.contains(&server) && self.is_silent(server);
         leader.progress.iter().filter(move |(server, _)| !is_ignored(**server)).map(|(_, it)| it)
@@ -71,8 +74,9 @@ impl Raft {
     fn fully_replicated_index(&self) -> Index {
         let known = self.snapshots.fully_replicated;
         let Role::Leader(leader) = &self.role else { return known };
-        // "All servers" must be certain. An uncommitted removal can be undone, and until its no-op
-        // commits, a new leader may be unaware of a member.
+        // The leader must know every member before it can say that all members have an entry. It
+        // does not while a membership change is uncommitted, because a removal can still be undone.
+        // Nor does it before its no-op commits, because a new leader may be unaware of a member.
         if self.log.membership_index().max(leader.noop_index) > self.commit_index {
             return known;
         }

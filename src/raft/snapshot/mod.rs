@@ -42,14 +42,16 @@ pub struct Snapshots {
     /// On disk and verified to be readable; `NONE` if there is no snapshot.
     newest: SnapshotId,
     newest_file_bytes: u64,
-    /// `Log::bytes_through` at the end of `newest`.
+    /// The log's running total of bytes (`Log::bytes_through`) at the last entry of `newest`. The
+    /// growth of the log beyond this total decides when the next snapshot is due.
     newest_log_bytes: u64,
     /// Ticks since `newest` was saved, or since the server started.
     age_ticks: u64,
 
     // Creating.
     writing: Option<SnapshotId>,
-    /// `Log::bytes_through` at the end of `writing`.
+    /// The log's running total of bytes (`Log::bytes_through`) at the last entry of `writing`. It
+    /// becomes `newest_log_bytes` when that snapshot is saved.
     writing_log_bytes: u64,
     writing_membership: Membership,
     is_requested: bool,
@@ -65,7 +67,7 @@ pub struct Snapshots {
     // Compacting.
     /// The log is being compacted up to here, one step per tick.
     compact_to: Index,
-    /// The caller still needs the entries after this one.
+    /// Compaction keeps the entries after this index, up to a limit (`Raft::keep_log_after`).
     kept_after: Option<Index>,
     /// All entries up to here are known to be committed and on the disks of all servers.
     pub(crate) fully_replicated: Index,

@@ -20,7 +20,7 @@ use crate::kv::request::{
 
 use crate::sim::base::Random;
 
-/// If set, the statements of a request are typed ones.
+/// If set, a request's statements are drawn from this profile of commands on collections.
 type Typed<'a> = Option<&'a TypedProfile>;
 
 /// What a client remembers between requests.
@@ -54,7 +54,8 @@ enum WatchState {
     Pending(usize),
     /// The result of WATCH, to be sent with the next EXEC.
     Active(Vec<(Database, Watch)>),
-    /// The EXEC with this operation id is in flight. If it is refused, its watches guard the next.
+    /// The EXEC with this operation id is in flight. If the server refuses it, the client sends the
+    /// same watches with its next EXEC.
     Guarding(usize),
 }
 
@@ -116,7 +117,8 @@ impl ClientState {
         }
     }
 
-    /// A transaction would use up the connection's watches.
+    /// Draws a request from the command table. While the client has watches, the request is not a
+    /// transaction, because EXEC would clear them.
     pub(super) fn draw_from_table(
         &self,
         random: &mut Random,
@@ -292,7 +294,8 @@ impl ClientState {
         }
     }
 
-    /// MULTI … EXEC. The first operation makes it unique, by a key that never exists.
+    /// MULTI … EXEC. Its first statement names a key that contains `op_id` and never exists, so
+    /// that the checker can recognize the transaction in the log.
     fn transaction(
         &self,
         random: &mut Random,
@@ -335,7 +338,8 @@ impl ClientState {
         let dummy =
             || Statement::in_first(Action::Command(Command::Delete { keys: vec![key_number(0)] }));
         let statement = self.once.commands.get(at).cloned().unwrap_or_else(dummy);
-        // The next number would execute without being recorded in `commands`, so skip it.
+        // The server would execute the next unused number, but `commands` would have no record of
+        // it. Skip that number, so that the server refuses the request.
         let sequence = if at == self.once.commands.len() { sequence + 1 } else { sequence };
         self.once.in_flight = Some((op_id, sequence));
         Proposal::Once { client: self.once.client_id.clone(), sequence, statement }

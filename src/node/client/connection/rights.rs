@@ -25,8 +25,9 @@ use crate::server::gateway::{ClientId, Slot};
 /// A connection's state with regard to users.
 #[derive(Default)]
 pub struct AccessState {
-    /// The connection has authenticated, its rights are beyond doubt, and `revision` is current.
-    /// Whatever may change that clears this flag, and `settle_access` computes it again.
+    /// Whether the connection has authenticated, its login needs no confirmation, and `revision` is
+    /// current. Any event that could change one of these facts clears the flag, and `settle_access`
+    /// computes it again.
     pub is_settled: bool,
     /// `None` for a connection that may do everything.
     pub(super) auth: Option<Arc<Auth>>,
@@ -34,13 +35,13 @@ pub struct AccessState {
     pub(super) accounts: Option<Arc<Accounts>>,
     /// The revision of the requests in flight; `None` before authentication.
     pub revision: Option<u64>,
-    /// That revision does not hold any more.
+    /// Whether a change to the user has revoked `revision`.
     pub is_revoked: bool,
     /// The connection's own change to the users is in flight.
     is_changing_users: bool,
     /// This connection has turned authentication on, and is not asked for the password.
     pub(super) is_exempt: bool,
-    /// What the last successful AUTH has shown.
+    /// How the client proved its identity in its last successful AUTH.
     pub(super) proof: Proof,
     /// A linearizable read is ahead of the writes of this unconfirmed connection.
     pub(super) is_confirming: bool,
@@ -74,7 +75,8 @@ impl Proof {
 }
 
 impl AccessState {
-    /// Keeps the connection listed for as long as it has no rights.
+    /// Keeps the connection in the list of unauthenticated connections for as long as it has no
+    /// rights.
     pub(super) fn register(&mut self, id: ClientId, session: &Session, now: Instant) {
         match (&self.auth, session.rights(), &self.registration) {
             (Some(auth), None, None) => {
@@ -95,7 +97,8 @@ impl Connection {
         self
     }
 
-    /// Adopts the users in force, if they have changed. The connection of a deleted user is closed.
+    /// Reloads the connection's rights if the user accounts have changed. Closes the connection if
+    /// its user has been deleted.
     pub fn follow_users(&mut self, now: Instant) {
         let followed = self.access.auth.as_ref().zip(self.access.accounts.as_ref());
         if followed.is_some_and(|(auth, old)| auth.directory.generation() != old.generation) {
@@ -111,7 +114,8 @@ impl Connection {
         }
     }
 
-    /// Takes the rights from the users in force. Returns `false` if the connection must be closed.
+    /// Reloads the session's rights from the server's current user accounts. Returns `false` if the
+    /// connection must be closed.
     fn adopt_users(&mut self) -> bool {
         self.access.is_settled = false;
         let Some(auth) = &self.access.auth else { return true };
@@ -135,8 +139,8 @@ impl Connection {
         standing != Standing::Invalid && self.session.may_keep_subscriptions()
     }
 
-    /// The rights of the connection's user. As `default` without a password, it counts as
-    /// anonymous.
+    /// The rights of the connection's user. A connection that is logged in as `default` without
+    /// having given a password gets the rights of an anonymous client.
     fn rights_in<'a>(&self, accounts: &'a Accounts) -> Option<&'a Arc<Rights>> {
         let is_named = |name: &[u8]| {
             name != DEFAULT_USER || self.has_proved_password() || self.access.is_exempt
@@ -147,7 +151,8 @@ impl Connection {
         }
     }
 
-    /// RESET ends a login without telling the connection.
+    /// How the current login was proved. RESET logs the session out but leaves `access.proof`
+    /// unchanged, so that field counts only while the session is logged in.
     pub(super) fn proof(&self) -> Proof {
         if self.session.has_logged_in() { self.access.proof } else { Proof::None }
     }
@@ -166,7 +171,8 @@ impl Connection {
 
     // ---- Requests in flight. ----
 
-    /// Moves to the user's current revision if it can. If not, the next request must wait.
+    /// Switches to the user's current revision, which is possible only when no request is in
+    /// flight. Returns `false` if the next request must wait for that.
     pub(super) fn adopt_revision(&mut self) -> bool {
         let revision = self.session.rights().map(|rights| rights.revision());
         if revision == self.access.revision && !self.access.is_revoked {
@@ -180,7 +186,7 @@ impl Connection {
         may_move
     }
 
-    /// Call it after `adopt_revision` has succeeded.
+    /// Recomputes [`AccessState::is_settled`]. Call it after `adopt_revision` has succeeded.
     pub(super) fn settle_access(&mut self) {
         self.access.is_settled = self.access.revision.is_some()
             && !(self.is_unauthenticated() || self.is_suspended() || self.is_in_doubt());
@@ -194,8 +200,9 @@ impl Connection {
         revision.filter(|_| is_valid).ok_or_else(revoked)
     }
 
-    /// A wait can outlast any number of changes to its user. It has nothing in flight here, so it
-    /// moves to the current revision if the user still has the rights for `action`.
+    /// Returns the revision for the next attempt of a blocking command. The user may have changed
+    /// many times while the command waited. No request is in flight between attempts, so the
+    /// connection switches to the current revision if the user still has the rights for `action`.
     pub(super) fn authorize_wait(&mut self, action: &Action) -> Result<u64, Reply> {
         if matches!(action, Action::Query(_)) {
             return Ok(0); // its outcome is never shown
@@ -208,7 +215,8 @@ impl Connection {
         self.authorized_revision()
     }
 
-    /// Replaces the answer to a read whose right may be gone.
+    /// Withholds the result of a read if the user's rights were revoked while the read was in
+    /// flight.
     pub fn check_answer(&mut self, slot: Slot, answer: Answer) -> Answer {
         match answer {
             _ if answer.is_done() && self.access.is_revoked && !self.replies.is_write(slot) => {
@@ -248,15 +256,17 @@ impl Connection {
         Ok(revision)
     }
 
-    /// The change has set `default`. If that has turned authentication on, this connection stays.
+    /// Call it after this connection has changed the user `default`. If that change has turned
+    /// authentication on, the connection stays logged in without a password.
     pub fn exempt_from_authentication(&mut self) {
         self.access.is_exempt = true;
     }
 
-    /// The reply to a command has been queued.
+    /// Call it when a command's reply has been queued. If the command was a change to the users,
+    /// the connection's rights are now reloaded.
     pub(super) fn end_user_change(&mut self) {
         if std::mem::take(&mut self.access.is_changing_users) {
-            // Even if the users are unchanged, so that an exemption without a reason is dropped.
+            // Reload even if the change failed, to clear `is_exempt` if no password is required.
             if !self.adopt_users() {
                 self.close(Close::AfterReply);
             }

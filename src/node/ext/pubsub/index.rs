@@ -9,7 +9,9 @@ use crate::server::gateway::ClientId;
 /// The connections that have subscribed to each name.
 type Names = HashMap<Bytes, BTreeSet<ClientId>>;
 
-/// Follows this server's part of the replicated table, change by change.
+/// The subscriptions of this server's connections, in one map for each [`SubscriptionKind`]. The
+/// state machine holds the subscriptions of all servers, and `apply` copies each change that
+/// concerns this server.
 #[derive(Default)]
 pub struct SubscriberIndex([Names; 3]);
 
@@ -25,7 +27,8 @@ impl SubscriberIndex {
             if clients.is_empty() {
                 names.remove(name);
             }
-            // Every message iterates over the capacity of the patterns.
+            // Each published message is matched against all patterns. Iterating over a map takes
+            // time in proportion to its capacity, so a mostly empty map is shrunk.
             if names.capacity() > 8 * names.len().max(8) {
                 names.shrink_to(2 * names.len());
             }

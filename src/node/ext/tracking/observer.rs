@@ -79,7 +79,8 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
         }
     }
 
-    /// Invalidates what an entry has changed. The first `expired` changes are not its client's.
+    /// Invalidates the keys that an entry has changed. The first `expired` events are expirations
+    /// and not the client's own writes, so NOLOOP does not hide them.
     fn invalidate_changes(&mut self, events: &[Event], expired: usize) {
         let writer = self.requester.filter(|(_, it)| it.skips_own_writes).map(|(id, _)| id);
         let (mut broadcasts, mut bytes) = (BTreeMap::<ClientId, Vec<Bytes>>::new(), 0);
@@ -125,7 +126,8 @@ impl<O: Observer> Observer for TrackingObserver<'_, '_, O> {
 
     fn after(&mut self, machine: &mut StateMachine, executed: &Executed, events: &[Event]) {
         self.inner.after(machine, executed, events);
-        // All reads of an entry count as preceding its writes, which may have outdated them.
+        // Record a script's reads before the entry's writes are invalidated below. If the script
+        // has changed a key that it read, its client is then told that the value is outdated.
         if let Some(((client, _), reads)) = self.requester.zip(machine.take_script_reads()) {
             match reads.into_keys() {
                 Some(keys) => keys.iter().for_each(|key| self.remember(client, key)),
@@ -142,7 +144,8 @@ impl<O: Observer> Observer for TrackingObserver<'_, '_, O> {
             return self.invalidator.invalidate_all();
         }
         let Some(flushes_before) = self.flushes_before else { return };
-        // A revocation must be in force before the names of the next entry's keys are sent.
+        // Publish changed rights now, so that the invalidations of the next entry do not reveal key
+        // names to a user who has just lost access to them.
         if executed.users_changed_at == Some(Index(machine.applied_index())) {
             users::publish(self.invalidator.node, machine);
         }

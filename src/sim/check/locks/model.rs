@@ -12,7 +12,8 @@ pub(super) struct Model {
     pub(super) leases: BTreeMap<u64, Lease>,
     pub(super) keys: BTreeMap<String, Held>,
     queues: BTreeMap<String, VecDeque<Waiter>>,
-    /// The last index that justifies each reply, by the [`subject`] of the request.
+    /// For each request [`subject`] and reply, the index of the last entry that could have produced
+    /// that reply.
     pub(super) justified_at: BTreeMap<(String, LockReply), u64>,
 }
 
@@ -35,7 +36,8 @@ struct Waiter {
     until_ms: Option<u64>,
 }
 
-/// What a request has in common with the entries that its server proposes for it.
+/// The second and third words of a command, such as a lock and a lease. They match a client's
+/// request to the entries that its server proposes for it, whose command may differ.
 pub(super) fn subject(words: &[&str]) -> String {
     words[1..words.len().min(3)].join(" ")
 }
@@ -106,7 +108,8 @@ impl Model {
     /// Returns whether any key matched.
     pub(super) fn remove(&mut self, matches: impl Fn(&str, Held) -> bool) -> bool {
         let removed = Vec::from_iter(self.keys.extract_if(.., |key, held| matches(key, *held)));
-        // A server that installs a snapshot cannot see that its waiter had the lock for a while.
+        // A waiter may have gained and lost the lock within the entries that a snapshot covers. A
+        // server that installs that snapshot never sees the grant, so it may reply with null.
         removed.iter().for_each(|(key, held)| self.justify(key, held.lease, LockReply::Null));
         !removed.is_empty()
     }
@@ -118,7 +121,7 @@ impl Model {
         self.leases.remove(&id).is_some()
     }
 
-    /// Call at the end of each entry.
+    /// Gives a free lock to the first waiter that has not timed out. Call it after each entry.
     pub(super) fn hand_over(&mut self, lock: &str) {
         while !self.keys.contains_key(lock)
             && let Some(first) = self.queues.get_mut(lock).and_then(VecDeque::pop_front)

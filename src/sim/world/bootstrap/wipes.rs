@@ -11,12 +11,12 @@ use crate::sim::world::World;
 use crate::sim::world::disk::Disk;
 use crate::sim::world::queue::Event;
 
-/// The probability that a wipe which is not aimed is skipped while a disk is still empty. Otherwise
-/// most wipes would hit empty disks, and few servers would get as far as an admission.
+/// The probability that a randomly timed wipe is skipped while some disk is still empty. Otherwise
+/// most wipes would hit empty disks, and few servers would get as far as being admitted.
 const AWAITS_REPLACEMENT: PerTenThousand = 8_000;
 
 impl World {
-    /// Schedules the next wipe that is not aimed.
+    /// Schedules the next randomly timed wipe.
     pub(in crate::sim::world) fn schedule_wipe(&mut self) {
         if let Some(run) = self.bootstrap.as_mut().filter(|run| run.wipes.left > 0) {
             let interval = run.wipes.interval(&mut run.random);
@@ -24,7 +24,8 @@ impl World {
         }
     }
 
-    /// `host` is at a delicate moment, and may lose its disk soon.
+    /// May schedule a wipe of `host` shortly from now. Call it at moments when losing the disk is
+    /// most likely to expose a bug.
     pub(super) fn aim_wipe(&mut self, host: HostId) {
         let Some(run) = &mut self.bootstrap else { return };
         if let Some(delay) = run.wipes.aim(&mut run.random) {
@@ -32,7 +33,8 @@ impl World {
         }
     }
 
-    /// `leader` has appended a membership. Aims at it, and at the server that it has promoted.
+    /// Call it when `leader` has appended a membership entry. May schedule wipes of the leader and
+    /// of the server that the entry promotes.
     pub(in crate::sim::world) fn aim_wipe_at_change(&mut self, leader: HostId) {
         let raft = self.server(leader).raft();
         let before = raft.log().membership_at(raft.commit_index());
@@ -54,11 +56,12 @@ impl World {
             Wipes::victims(&mut self.run().random, servers, leader)
         });
         for host in hosts_in(victims) {
-            // Before the first leader, an operator would simply start over.
+            // Data counts only once there has been a leader. Before that, an operator would create
+            // the cluster again instead of repairing a disk.
             let has_data = !self.is_empty(host) && self.stats.leaders > 0;
             let run = self.run();
             let is_damage = has_data && run.damage_random.chance(run.damage_rate);
-            // A run about repair spends its faults on disks that have data.
+            // A run that damages disks tests repair, so it skips hosts that have no data to repair.
             if (has_data || run.damage_rate == 0) && self.may_wipe(host, is_damage) {
                 self.run().has_risked_majority |= !self.keeps_majority_without(host);
                 self.wipe(host, is_damage);
@@ -67,7 +70,8 @@ impl World {
         }
     }
 
-    /// Damage is found at a start, and a power failure restarts several servers at once.
+    /// Sometimes schedules a fault on a second disk. A server finds damage when it starts, and a
+    /// power failure restarts several servers at once, so several may find damage together.
     fn damage_another(&mut self, is_damage: bool) {
         let (servers, run) = (self.plan.servers, self.run());
         if is_damage && run.damage_random.chance(5_000) {
@@ -80,11 +84,13 @@ impl World {
         let Some(run) = self.bootstrap.as_ref().filter(|run| run.wipes.left > 0) else {
             return false;
         };
-        // Only a server that runs with `--bootstrap` heals.
+        // A server repairs a damaged disk only with `--bootstrap`, so spare one that must use
+        // `--join`.
         if is_damage && run.replicas.must_only_join(victim, !self.is_empty(victim)) {
             return false;
         }
-        // With no history left, a new cluster would be founded, and the checkers know only one.
+        // If the last disk with data were wiped, the servers would found a second cluster, and the
+        // checkers can follow only one.
         let is_last = self.host_ids().all(|host| host == victim || self.is_empty(host));
         if is_last && self.stats.leaders > 0 && !is_damage {
             return false;
