@@ -194,10 +194,10 @@ mod enabled {
 
     fn list() -> Result<i32, Failure> {
         let mut output = io::stdout().lock();
-        for &rule in Rule::ALL {
+        for rule in Rule::all() {
             describe(&mut output, rule)?;
         }
-        writeln!(output, "{} mutants", Rule::ALL.len())?;
+        writeln!(output, "{} mutants", Rule::all().len())?;
         output.flush()?;
         Ok(OK)
     }
@@ -238,7 +238,7 @@ mod enabled {
     type Measured = Vec<Option<Hit>>;
 
     fn measure(arguments: &MeasureArguments) -> Result<i32, Failure> {
-        let mut rules = Rule::ALL.to_vec();
+        let mut rules = Vec::from_iter(Rule::all());
         if !arguments.names.is_empty() {
             rules = arguments.names.iter().map(|name| rule(name)).collect::<Result<_, _>>()?;
         }
@@ -304,7 +304,8 @@ mod enabled {
     #[test]
     fn a_server_with_an_active_mutant_refuses_to_serve() {
         assert!(refuse_to_serve().is_ok());
-        let refused = crate::lab::without(Rule::VoteWaitsForDisk, refuse_to_serve);
+        let rule = Rule::named("vote-before-fsync").expect("a mutant");
+        let refused = crate::lab::without(rule, refuse_to_serve);
         assert!(format!("{refused:?}").contains("vote-before-fsync is active"));
     }
 }

@@ -60,7 +60,6 @@
 pub mod course;
 mod mutants;
 mod record;
-mod rule;
 #[cfg(test)]
 mod tests;
 #[cfg_attr(not(test), allow(dead_code))] // the weaver needs more of it than the course
@@ -68,10 +67,16 @@ mod tokens;
 #[cfg(test)]
 mod weave;
 
+use std::fmt;
 use std::sync::LazyLock;
 
 use record::Mutant;
-pub use rule::Rule;
+
+static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(mutants::all);
+
+/// A rule that one mutant breaks, as that mutant's position in the list of records.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Rule(usize);
 
 /// The description of a mutant and of the rule it breaks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,10 +93,14 @@ pub struct Lesson {
 }
 
 impl Rule {
+    /// All rules, in the order of their records.
+    pub fn all() -> impl ExactSizeIterator<Item = Rule> {
+        (0..MUTANTS.len()).map(Rule)
+    }
+
     /// The rule that the mutant with this name breaks.
     pub fn named(name: &str) -> Option<Rule> {
-        let is_named = |mutant: &Mutant| mutant.name == name || mutant.alias == Some(name);
-        Rule::ALL.iter().copied().find(|rule| is_named(rule.mutant()))
+        Rule::all().find(|rule| rule.mutant().name == name)
     }
 
     /// Describes the rule and its mutant.
@@ -120,9 +129,13 @@ impl Rule {
     }
 
     fn mutant(self) -> &'static Mutant {
-        static MUTANTS: LazyLock<Vec<Mutant>> = LazyLock::new(mutants::all);
-        let variant = format!("{self:?}");
-        MUTANTS.iter().find(|mutant| mutant.variant == variant).expect("every rule has a record")
+        &MUTANTS[self.0]
+    }
+}
+
+impl fmt::Debug for Rule {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.mutant().name)
     }
 }
 
@@ -132,10 +145,10 @@ thread_local! {
     static REMOVED: std::cell::Cell<Option<Rule>> = const { std::cell::Cell::new(None) };
 }
 
-/// Whether this rule's mutant is active on this thread.
+/// Whether the mutant at this position is active on this thread. Only woven code calls it.
 #[cfg(feature = "lab")]
-pub fn removed(rule: Rule) -> bool {
-    REMOVED.get() == Some(rule)
+pub(crate) fn is_active(position: usize) -> bool {
+    REMOVED.get() == Some(Rule(position))
 }
 
 /// The rule whose mutant is active on this thread, if any.

@@ -2,7 +2,6 @@
 //!
 //! ```text
 //! mutant:  commit-old-term                  the name on the command line
-//! variant: CommitOnlyOwnTerm                the variant of `Rule`
 //! rule:    Only an entry of the current term commits by counting replicas.
 //! source:  [L4], §5.4.2, Figure 8           a citation, or the failure that the rule prevents
 //! breaks:  Leader Completeness              one line for each property that may break
@@ -11,8 +10,6 @@
 //! +if index > self.commit_index {
 //!      self.commit_to(index);
 //! ```
-//!
-//! An optional `alias:` is a name that the mutant had in a release.
 //!
 //! An indented line continues the field above it, and a line that starts with `#` is a comment.
 //! Each `@@` starts an edit, written like a hunk of a unified diff. Its context and `-` lines must
@@ -23,8 +20,6 @@
 #[derive(Debug, Default)]
 pub(super) struct Mutant {
     pub name: String,
-    pub alias: Option<&'static str>,
-    pub variant: String,
     pub rule: String,
     pub source: String,
     pub properties: Vec<&'static str>,
@@ -77,10 +72,8 @@ impl Mutant {
     fn add_to_field(&mut self, key: &str, value: &'static str) -> Option<()> {
         let field = match key {
             "mutant" => &mut self.name,
-            "variant" => &mut self.variant,
             "rule" => &mut self.rule,
             "source" => &mut self.source,
-            "alias" => return self.alias.replace(value).is_none().then_some(()),
             "breaks" => {
                 self.properties.push(value);
                 return Some(());

@@ -8,10 +8,10 @@ use super::weave::{MODULES, weave_all};
 use super::{Rule, mutants, record};
 
 #[test]
-fn every_rule_has_exactly_one_complete_record() {
-    assert_eq!(mutants::all().len(), Rule::ALL.len());
-    for rule in Rule::ALL {
+fn every_record_is_complete_and_has_a_name_of_its_own() {
+    for rule in Rule::all() {
         let lesson = rule.lesson();
+        assert_eq!(Rule::named(lesson.name), Some(rule), "two records have this name");
         assert!(!lesson.rule.is_empty() && !lesson.source.is_empty(), "{rule:?}");
         assert!(!lesson.properties.is_empty(), "{rule:?}");
     }
@@ -61,18 +61,18 @@ fn weave(records: &'static str, source: &str) -> Result<String, String> {
 
 #[test]
 fn overlapping_mutants_get_separate_bodies_on_the_first_line() {
-    let records = "mutant: a\nvariant: A\n@@ src/raft/a.rs\n-x && y\n+x\n\
-                   mutant: b\nvariant: B\n@@ src/raft/a.rs\n-y\n+true\n";
+    let records = "mutant: a\n@@ src/raft/a.rs\n-x && y\n+x\n\
+                   mutant: b\n@@ src/raft/a.rs\n-y\n+true\n";
     let woven = weave(records, "fn f() -> bool {\n    x && y // why\n}\nfn g() {}\n");
-    let expected = "fn f() -> bool { if removed(Rule::A) { return { x }; } \
-                    if removed(Rule::B) { return { x && true }; }\n    \
+    let expected = "fn f() -> bool { if is_active(0) { return { x }; } \
+                    if is_active(1) { return { x && true }; }\n    \
                     x && y // why\n}\nfn g() {}\n";
     assert_eq!(woven.as_deref(), Ok(expected));
 }
 
 #[test]
 fn matching_ignores_layout_comments_and_unit_tests() {
-    let records = "mutant: a\nvariant: A\n@@ src/raft/a.rs\n-g(a, b);\n";
+    let records = "mutant: a\n@@ src/raft/a.rs\n-g(a, b);\n";
     let source = "fn f() {\n    g(\n        a, // g(a, b);\n        b,\n    );\n    gg(a, b);\n}\n\
                   #[cfg(test)]\nmod tests {\n    fn t() { g(a, b); }\n}\n";
     assert!(weave(records, source).expect("one match").contains("return { gg(a, b); };"));
@@ -80,7 +80,7 @@ fn matching_ignores_layout_comments_and_unit_tests() {
 
 #[test]
 fn brackets_in_literals_do_not_end_a_function() {
-    let records = "mutant: a\nvariant: A\n@@ src/raft/a.rs\n-x\n+y\n";
+    let records = "mutant: a\n@@ src/raft/a.rs\n-x\n+y\n";
     let source = r##"fn f<'a>(_: [&'a u8; 1]) { g('}', b'\'', "\"} //", r#""}"#, x) }"##;
     let body = r##"return { g('}', b'\'', "\"} //", r#""}"#, y) };"##;
     assert!(weave(records, source).expect("one match").contains(body));
@@ -88,19 +88,11 @@ fn brackets_in_literals_do_not_end_a_function() {
 
 #[test]
 fn an_edit_that_does_not_apply_is_reported() {
-    let error = |source| {
-        weave("mutant: a\nvariant: A\n@@ src/raft/a.rs\n-x\n+y\n", source).expect_err(source)
-    };
+    let error = |source| weave("mutant: a\n@@ src/raft/a.rs\n-x\n+y\n", source).expect_err(source);
     assert!(error("fn f() { z }").contains("0 matches"));
     assert!(error("fn f() { x + x }").contains("2 matches"));
     assert!(error("fn f(x: u8) {}").contains("outside a function body"));
     let unchanged = weave("mutant: a\n@@ src/raft/a.rs\n x\n", "fn f() { x }");
     assert!(unchanged.is_err_and(|error| error.contains("change nothing")));
     assert!(record::parse("mutant: a\nrules: typo\n").is_err());
-}
-
-#[test]
-fn a_mutant_keeps_its_released_name() {
-    assert_eq!(super::Rule::named("stamps-fall"), Some(super::Rule::StampsNeverFall));
-    assert_eq!(super::Rule::StampsNeverFall.lesson().name, "timestamps-decrease");
 }

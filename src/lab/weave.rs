@@ -1,10 +1,10 @@
 //! Weaves all mutants into a copy of a source file, so that one build contains them all.
 //!
 //! Each mutant's edits are applied to the original file on their own. Every function that they
-//! change then gets its mutated body as a guarded early return:
+//! change then gets its mutated body as an early return, guarded by the mutant's position:
 //!
 //! ```text
-//! fn advance_commit_index(&mut self) { if removed(Rule::CommitOnlyOwnTerm) { return { … }; }
+//! fn advance_commit_index(&mut self) { if is_active(17) { return { … }; }
 //!     … the original body …
 //! }
 //! ```
@@ -48,16 +48,16 @@ fn weave_file(file: &str, source: &str, mutants: &[Mutant], errors: &mut Vec<Str
     let code = source.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or(source);
     let original = tokenize(code);
     let mut guards: BTreeMap<usize, String> = BTreeMap::new();
-    for mutant in mutants {
+    for (position, mutant) in mutants.iter().enumerate() {
         let edits: Vec<&Edit> = mutant.edits.iter().filter(|edit| edit.file == file).collect();
         if edits.is_empty() {
             continue;
         }
         match mutated_bodies(&original, &edits) {
             Ok(bodies) => {
-                let active = format!("crate::lab::removed(crate::lab::Rule::{})", mutant.variant);
                 for (offset, body) in bodies {
-                    let guard = format!(" if {active} {{ return{body}; }}");
+                    let guard =
+                        format!(" if crate::lab::is_active({position}) {{ return{body}; }}");
                     guards.entry(offset).or_default().push_str(&guard);
                 }
             }

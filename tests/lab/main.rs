@@ -80,7 +80,7 @@ fn pinned() -> BTreeMap<String, u64> {
 fn every_mutant_is_detected() {
     let pinned = pinned();
     let pin = |rule: Rule| pinned.get(rule.lesson().name).copied();
-    let found = in_parallel(Rule::ALL, |rule| catching_seed(rule, pin(rule)));
+    let found = in_parallel(&Vec::from_iter(Rule::all()), |rule| catching_seed(rule, pin(rule)));
     let seeds = Vec::from_iter(BTreeSet::from_iter(found.values().flatten().copied()));
     for (seed, result) in in_parallel(&seeds, |seed| run_seed(&options(seed, 1), seed).1) {
         assert_eq!(result, Ok(()), "seed {seed} fails without a mutant");
@@ -94,8 +94,8 @@ fn every_mutant_is_detected() {
             None => missed.push(rule.lesson().name),
         }
     }
-    println!("{changed} of {} seeds have changed in {}", Rule::ALL.len(), file().display());
-    if changed > 0 || pinned.len() != Rule::ALL.len() {
+    println!("{changed} of {} seeds have changed in {}", Rule::all().len(), file().display());
+    if changed > 0 || pinned.len() != Rule::all().len() {
         std::fs::write(file(), lines).expect("the repository can be written");
     }
     assert!(missed.is_empty(), "none of {SEEDS_MAX} seeds detects {missed:?}");
@@ -103,8 +103,8 @@ fn every_mutant_is_detected() {
 
 #[test]
 fn names_are_unique_and_in_kebab_case() {
-    let names: BTreeSet<&str> = Rule::ALL.iter().map(|rule| rule.lesson().name).collect();
-    assert_eq!(names.len(), Rule::ALL.len());
+    let names: BTreeSet<&str> = Rule::all().map(|rule| rule.lesson().name).collect();
+    assert_eq!(names.len(), Rule::all().len());
     for name in names {
         assert!(name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{name}");
         assert_eq!(Rule::named(name).map(|rule| rule.lesson().name), Some(name));

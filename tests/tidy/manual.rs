@@ -64,7 +64,7 @@ fn every_page_stays_short() {
 
 #[test]
 fn the_manual_states_the_number_of_mutants() {
-    let words = format!("{} mutants", Rule::ALL.len());
+    let words = format!("{} mutants", Rule::all().len());
     assert!(read("src/docs/learn/lab.md").contains(&words), "lab.md lacks \"{words}\"");
 }
 

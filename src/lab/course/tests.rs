@@ -7,6 +7,7 @@ use std::path::Path;
 use super::exercises::HIDDEN;
 use super::grader::{Body, Function};
 use super::{Exercise, handout, source};
+use crate::lab::Rule;
 use crate::lab::record::Edit;
 use crate::lab::tokens::tokenize;
 
@@ -149,7 +150,7 @@ fn a_hunk_keeps_the_indentation_and_the_comments_around_it() {
 
 #[test]
 fn every_mutant_that_can_be_hidden_changes_the_core() {
-    for rule in HIDDEN {
+    for rule in HIDDEN.map(|name| Rule::named(name).expect(name)) {
         for edit in &rule.mutant().edits {
             let original = read(edit.file);
             let edited = source::apply(&original, edit).expect("the hunk applies");
@@ -161,7 +162,7 @@ fn every_mutant_that_can_be_hidden_changes_the_core() {
 #[test]
 fn a_handout_names_no_mutant_that_can_be_hidden() {
     let core = handout::without_mutant_names(&read_all(&root().join("src/raft")));
-    for rule in HIDDEN {
-        assert!(!core.contains(&format!("`{}`", rule.lesson().name)), "{rule:?}");
+    for name in HIDDEN {
+        assert!(!core.contains(&format!("`{name}`")), "{name}");
     }
 }

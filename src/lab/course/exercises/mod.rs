@@ -128,24 +128,24 @@ fn function(section: &str) -> Function {
 
 /// The mutants that `debug` chooses from. Each breaks a rule of the paper, reads like an honest
 /// mistake, and leaves neither an unused variable nor a comment without its code.
-pub(super) const HIDDEN: [Rule; 14] = [
-    Rule::TruncationClampsDurable,
-    Rule::OneVoteATerm,
-    Rule::CommitUpToLastNew,
-    Rule::ReadWaitsForNoop,
-    Rule::VoteRequestWaitsForDisk,
-    Rule::MatchIsWhatWasSaid,
-    Rule::TermBeforeLength,
-    Rule::LeaderCountsItsDisk,
-    Rule::HeartbeatIsChecked,
-    Rule::ReadBeginsARound,
-    Rule::AckWaitsForTerm,
-    Rule::TermHasItsOwnVote,
-    Rule::CommitOnlyOwnTerm,
-    Rule::TruncationClampsWrite,
+pub(super) const HIDDEN: [&str; 14] = [
+    "no-clamp-durable",
+    "vote-twice",
+    "commit-own-last",
+    "read-before-noop",
+    "vote-request-before-fsync",
+    "match-from-next-index",
+    "up-to-date-by-length",
+    "leader-counts-before-fsync",
+    "heartbeat-without-check",
+    "read-joins-old-heartbeat",
+    "ack-before-term",
+    "vote-outlives-term",
+    "commit-old-term",
+    "no-clamp-in-flight",
 ];
 
 /// The mutant that `debug` hides for this seed. Consecutive seeds give different ones.
 pub fn hidden_mutant(seed: u64) -> Rule {
-    HIDDEN[(seed % HIDDEN.len() as u64) as usize]
+    Rule::named(HIDDEN[(seed % HIDDEN.len() as u64) as usize]).expect("the mutant has a record")
 }
