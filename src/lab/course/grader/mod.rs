@@ -118,11 +118,6 @@ pub fn grade(
             "{directory:?} is not an exercise. `raft-server lab exercise NAME DIR` writes one"
         )));
     };
-    if !directory.join("src/mini").is_dir() {
-        return Err(CourseError::Usage(format!(
-            "{directory:?} is an exercise of an earlier release. Run `cargo grade` in it"
-        )));
-    }
     let directory =
         &directory.canonicalize().map_err(|it| CourseError::io("read", directory, &it))?;
     let (name, parts) = name.split_once('\t').unwrap_or((name, ""));
