@@ -110,7 +110,7 @@ mod small {
     use super::super::exit::{FAILED, FALSE, Failure, OK};
     use super::super::output::{self, Stdout};
     use super::{HOW_TO_BUILD, Rule, RunArguments, STEPS, course, describe};
-    use crate::config::limits::GRADER_SEEDS;
+    use crate::lab::course::GRADER_SEEDS;
     use crate::lab::course::mutant::{self, Seeds};
 
     /// Runs a mutant of the core in the small simulator.

@@ -4,15 +4,8 @@
 
 #[path = "../../src/lab/course/grader/mod.rs"]
 mod grader;
-#[path = "../../src/config/limits/course.rs"]
-mod limits;
 #[path = "../../src/lab/tokens.rs"]
 mod tokens;
-
-/// The grader uses its limits by the path that they have in the server.
-mod config {
-    pub(crate) use crate::limits;
-}
 
 use std::io::{self, Write};
 use std::path::Path;

@@ -7,11 +7,9 @@
 
 mod budget;
 mod clients;
-mod course;
 mod operations;
 mod replication;
 mod requests;
-mod scratch;
 mod scripts;
 mod security;
 mod state_machine;
@@ -21,11 +19,9 @@ mod version_1;
 
 pub(crate) use budget::*;
 pub use clients::*;
-pub(crate) use course::*;
 pub use operations::*;
 pub use replication::*;
 pub use requests::*;
-pub(crate) use scratch::*;
 pub(crate) use scripts::*;
 pub use security::*;
 pub use state_machine::*;

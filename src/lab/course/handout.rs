@@ -12,7 +12,7 @@ use crate::dashboard::Recording;
 use crate::lab::Rule;
 
 /// What a copy is made from.
-pub(super) const SOURCES: [&str; 14] = [
+pub(super) const SOURCES: [&str; 13] = [
     ".gitignore",
     ".rustfmt.toml",
     "Cargo.lock",
@@ -20,7 +20,6 @@ pub(super) const SOURCES: [&str; 14] = [
     "src/lab/course/engine",
     "src/lab/course/grader",
     "src/lab/tokens.rs",
-    "src/config/limits/course.rs",
     "src/mini",
     "src/raft",
     FORWARDING_TESTS,

@@ -35,6 +35,8 @@ mod tests;
 use std::path::Path;
 
 pub use self::exercises::{Exercise, hidden_mutant};
+#[cfg(not(feature = "lab"))]
+pub(crate) use self::grader::limits::GRADER_SEEDS;
 pub use self::grader::{CourseError, DEBUG, Scope, grade};
 use super::{Rule, tokens};
 use crate::raft::types::ServerId;

@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use super::limits::GRADER_FAILURES_SHOWN_MAX;
 use super::{CourseError, Report, Submission, from_root};
-use crate::config::limits::GRADER_FAILURES_SHOWN_MAX;
 
 /// The build directory inside each copy. Copies never share it, because Cargo would mistake the
 /// build of one copy for the build of another.

@@ -3,8 +3,8 @@
 //! Both check behavior, and never compare the code or a trace with the original's, so any correct
 //! solution passes. The student's code runs only in child processes with limits.
 //!
-//! Each copy contains this module as `cargo grade`, so it uses only the standard library, the
-//! tokenizer and its limits.
+//! Each copy contains this module as `cargo grade`, so it uses only the standard library and the
+//! tokenizer.
 //!
 //! | file | job |
 //! |---|---|
@@ -15,9 +15,11 @@
 //! | `report.rs` | explains a failure by its property and its rules |
 //! | `parts.rs` | a verdict for each part of `consensus` |
 //! | `properties.rs` | what each property means |
+//! | `limits.rs` | the limits on time, memory and output |
 
 mod cargo;
 mod function;
+pub(crate) mod limits;
 mod parts;
 mod process;
 mod properties;
@@ -31,12 +33,12 @@ use std::{fmt, fs};
 
 pub(crate) use self::cargo::TARGET_DIRECTORY;
 pub(crate) use self::function::{Body, Function};
+use self::limits::GRADER_SEEDS;
 pub(crate) use self::report::Report;
 pub(crate) use self::simulator::RECORDING_ELEMENT;
 use self::simulator::Seeds;
 use self::suite::Suite;
 use super::tokens;
-use crate::config::limits::GRADER_SEEDS;
 
 /// The name of the exercise that hides a mutant.
 pub const DEBUG: &str = "debug";

@@ -11,10 +11,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::cargo::SOURCE_HASH;
-use super::{CourseError, Submission, from_root};
-use crate::config::limits::{
+use super::limits::{
     GRADER_FILE_BYTES_MAX, GRADER_MEMORY_BYTES_MAX, GRADER_OUTPUT_BYTES_MAX, GRADER_WAIT_FACTOR,
 };
+use super::{CourseError, Submission, from_root};
 
 /// The signals for exceeding the limits on processor time and on the size of a file.
 const SIGXCPU: i32 = 24;

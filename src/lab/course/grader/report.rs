@@ -2,8 +2,8 @@
 
 use std::io::{self, Write};
 
+use super::limits::{GRADER_MESSAGE_LINES_MAX, GRADER_SUSPECTS_SHOWN_MAX};
 use super::{CourseError, Function, Submission, properties};
-use crate::config::limits::{GRADER_MESSAGE_LINES_MAX, GRADER_SUSPECTS_SHOWN_MAX};
 
 /// With a field's label, a line then fits into 100 columns.
 const TEXT_COLUMNS: usize = 86;

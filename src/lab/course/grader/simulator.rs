@@ -9,9 +9,9 @@ use std::io::{BufRead, BufReader, Seek};
 use std::path::Path;
 
 use super::cargo::{self, Target};
+use super::limits::{GRADER_SEED_SECONDS_MAX, GRADER_SEEDS, GRADER_STEPS_SHOWN_MAX};
 use super::process::{self, Outcome, Output, Program};
 use super::{CourseError, Function, PLAYER, Report, Submission, from_root, properties};
-use crate::config::limits::{GRADER_SEED_SECONDS_MAX, GRADER_SEEDS, GRADER_STEPS_SHOWN_MAX};
 
 const SIMULATOR: Target =
     Target { description: "the simulator", arguments: &["--example", "simulate"] };

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::cargo::{self, Target};
-use super::process::{self, Outcome, Output, Program};
-use super::{CourseError, Function, Report, Submission, properties};
-use crate::config::limits::{
+use super::limits::{
     GRADER_CLUSTER_TEST_SECONDS_MAX, GRADER_FAILURES_SHOWN_MAX, GRADER_TEST_SECONDS_MAX,
 };
+use super::process::{self, Outcome, Output, Program};
+use super::{CourseError, Function, Report, Submission, properties};
 
 /// The message of `todo!()`.
 const UNWRITTEN: &str = "not yet implemented";

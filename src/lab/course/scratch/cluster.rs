@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde_json::Value;
 
 use super::clients::{key, next_write};
+use super::limits::{SCRATCH_RUN_BYTES_MAX, SCRATCH_RUN_MESSAGES_MAX, SCRATCH_TIMEOUT_TICKS_MAX};
 use super::program::{Echo, Exchange, Process, Program};
 use super::properties::{Check, History, LINEARIZABILITY, VALID_ANSWER, Violation, padding};
 use super::protocol::{Answer, Event, Input, Outgoing, RANDOM_BOUND, Request, Role};
@@ -16,9 +17,6 @@ use super::rules::Rules;
 use super::scenarios::Deviation;
 use super::schedule::Stage;
 use super::state::State;
-use crate::config::limits::{
-    SCRATCH_RUN_BYTES_MAX, SCRATCH_RUN_MESSAGES_MAX, SCRATCH_TIMEOUT_TICKS_MAX,
-};
 use crate::lab::course::engine::recording::Scene;
 use crate::lab::course::engine::scheduler::Rng;
 use crate::lab::course::engine::{Action, Packet, Step};

@@ -13,10 +13,10 @@ use super::recovery::Recovery;
 use super::replay;
 use super::schedule::Stage;
 use super::search::{Outcome, run_deviation, run_seed};
-use crate::config::limits::GRADER_STEPS_SHOWN_MAX;
 use crate::lab::course::engine::Packet;
 use crate::lab::course::engine::recording::{Label, Recording, Scene};
 use crate::lab::course::grader::RECORDING_ELEMENT;
+use crate::lab::course::grader::limits::GRADER_STEPS_SHOWN_MAX;
 use crate::lab::course::handout;
 use crate::raft::types::ServerId;
 

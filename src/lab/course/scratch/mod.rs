@@ -17,12 +17,14 @@
 //! | `state.rs`, `rules.rs` | the state that a program reports, and its first mistake |
 //! | `replay.rs` | a step in words and as a picture |
 //! | `search.rs`, `grade.rs` | finds and shrinks a failing run; reports on the stages |
+//! | `limits.rs` | the limits that a program must keep |
 //! | `live/` | the real cluster |
 
 mod clients;
 mod cluster;
 mod grade;
 mod handout;
+mod limits;
 mod live;
 mod program;
 mod properties;

@@ -10,14 +10,12 @@ use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::limits::{SCRATCH_ANSWER_TIMEOUT, SCRATCH_LINE_BYTES_MAX, SCRATCH_SHOWN_BYTES_MAX};
 use super::properties::{Check, NO_CRASH, NO_HANG, VALID_ANSWER, Violation};
 use super::protocol::{Answer, Event, Input};
-use crate::config::limits::{
-    GRADER_MEMORY_BYTES_MAX, SCRATCH_ANSWER_TIMEOUT, SCRATCH_LINE_BYTES_MAX,
-    SCRATCH_SHOWN_BYTES_MAX,
-};
 use crate::lab::course::CourseError;
 use crate::lab::course::grader::DESCRIPTION;
+use crate::lab::course::grader::limits::GRADER_MEMORY_BYTES_MAX;
 
 /// How long a program that has closed its output may take to finish its error message.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
+use super::limits::SCRATCH_SHOWN_BYTES_MAX;
 use super::protocol::{Event, Reply, Request};
-use crate::config::limits::SCRATCH_SHOWN_BYTES_MAX;
 use crate::raft::types::ServerId;
 
 const ELECTION_SAFETY: &str = "Election Safety";

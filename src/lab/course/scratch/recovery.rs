@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::cluster::{Cluster, Server};
+use super::limits::{
+    SCRATCH_COMPACTED_BYTES_MAX, SCRATCH_RECOVERY_TICKS_MAX, SCRATCH_SETTLE_EVENTS_MAX,
+};
 use super::properties::{Check, LIVENESS, Violation};
 use super::protocol::Role;
 use super::schedule::Stage;
-use crate::config::limits::{
-    SCRATCH_COMPACTED_BYTES_MAX, SCRATCH_RECOVERY_TICKS_MAX, SCRATCH_SETTLE_EVENTS_MAX,
-};
 use crate::lab::course::engine::scheduler::Rng;
 use crate::lab::course::engine::{Action, Packet};
 use crate::raft::types::ServerId;

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::cluster::Server;
+use super::limits::SCRATCH_KINDS_MAX;
 use super::properties::shorten;
 use super::protocol::{Answer, Event, Outgoing, Request, Role};
 use super::state::State;
-use crate::config::limits::SCRATCH_KINDS_MAX;
 use crate::lab::course::engine::recording::Label;
 use crate::lab::course::engine::{Action, Step};
 use crate::raft::types::ServerId;

@@ -7,9 +7,9 @@
 use serde_json::Value;
 
 use super::cluster::{Cluster, Server};
+use super::limits::{SCRATCH_SEEDS, SCRATCH_SNAPSHOT_SEEDS};
 use super::properties::{Check, Violation};
 use super::protocol::Role;
-use crate::config::limits::{SCRATCH_SEEDS, SCRATCH_SNAPSHOT_SEEDS};
 use crate::lab::course::engine::scheduler::{Rng, Scheduler, Simulated};
 use crate::lab::course::engine::{Action, Packet, Step};
 use crate::raft::types::ServerId;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Deserializer, Value};
 
-use crate::config::limits::SCRATCH_DISK_BYTES_MAX;
+use crate::lab::course::scratch::limits::SCRATCH_DISK_BYTES_MAX;
 
 pub struct Disk {
     file: File,

@@ -19,8 +19,8 @@ use self::network::Arrival;
 use super::program::{Echo, Program};
 use super::properties::Violation;
 use super::protocol::{Event, Input, Outgoing, RANDOM_BOUND, Reply};
-use crate::config::limits::SCRATCH_REQUEST_TIMEOUT;
 use crate::lab::course::CourseError;
+use crate::lab::course::scratch::limits::SCRATCH_REQUEST_TIMEOUT;
 use crate::raft::types::ServerId;
 
 const TICK: Duration = Duration::from_millis(20);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::super::properties::shorten;
 use super::super::protocol::{Reply, Request};
-use crate::config::limits::{
+use crate::lab::course::scratch::limits::{
     SCRATCH_CONNECTIONS_MAX, SCRATCH_LINE_BYTES_MAX, SCRATCH_QUEUE_LENGTH_MAX,
     SCRATCH_REQUEST_BYTES_MAX, SCRATCH_REQUEST_TIMEOUT, SCRATCH_SHOWN_BYTES_MAX,
 };

@@ -1,4 +1,4 @@
-//! The grader of the course's exercises.
+//! The grader's limits on time, memory and output.
 
 /// The grader simulates the seeds from 1 to this number.
 pub const GRADER_SEEDS: u64 = 200;

@@ -1,4 +1,4 @@
-//! The exercise `scratch`. Its `EXERCISE.md` and its page of the manual state these limits.
+//! The limits of the exercise `scratch`. Its `EXERCISE.md` and its page of the manual state them.
 
 use std::time::Duration;
 
