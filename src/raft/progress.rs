@@ -255,7 +255,7 @@ impl Progress {
         self.round_sent = self.round_echoed;
     }
 
-    /// Panics if the window contradicts the other fields. Only the simulator and the tests call it.
+    /// Panics if the fields contradict each other. Only the simulator and the tests call it.
     pub(crate) fn check_fields(&self) {
         let mut last_sent = self.match_index;
         for &(last, _) in &self.in_flight {
@@ -268,5 +268,11 @@ impl Progress {
         }
         let bytes: usize = self.in_flight.iter().map(|(_, bytes)| bytes).sum();
         assert_eq!(bytes, self.in_flight_bytes, "the window counts exactly what is in flight");
+        let Mode::Snapshot(transfer) = &self.mode else { return };
+        let last = transfer.snapshot.last.index;
+        assert!(last > self.match_index, "a snapshot sent is beyond match_index");
+        assert_eq!(last.next(), self.next_index, "next_index follows the snapshot being sent");
+        assert!(transfer.stored_bytes <= transfer.sent_bytes, "stored bytes are not sent again");
+        assert!(transfer.sent_bytes <= transfer.total_bytes, "a chunk lies within its snapshot");
     }
 }

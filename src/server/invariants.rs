@@ -4,7 +4,6 @@
 //! after every step. The core checks its main invariants itself (`raft/inspect/invariants.rs`).
 
 use super::Server;
-use crate::raft::progress::{Mode, Progress, SnapshotTransfer};
 
 impl Server {
     /// Panics if this server's state violates an invariant. It visits every pending request.
@@ -34,17 +33,6 @@ impl Server {
         raft.durable().check_fields(raft.current_term(), raft.log().last_index());
         for progress in raft.match_indexes().filter_map(|(server, _)| raft.progress(server)) {
             progress.check_fields();
-            if let Mode::Snapshot(transfer) = &progress.mode {
-                check_transfer(transfer, progress);
-            }
         }
     }
-}
-
-fn check_transfer(transfer: &SnapshotTransfer, progress: &Progress) {
-    let last = transfer.snapshot.last.index;
-    assert!(last > progress.match_index, "a snapshot sent is beyond match_index");
-    assert_eq!(last.next(), progress.next_index, "next_index follows the snapshot being sent");
-    assert!(transfer.stored_bytes <= transfer.sent_bytes, "stored bytes are not sent again");
-    assert!(transfer.sent_bytes <= transfer.total_bytes, "a chunk lies within its snapshot");
 }
