@@ -230,3 +230,24 @@ pub(super) fn check_membership(
         advice: "start this version once with the original cluster.toml; then it may change",
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{parse, to_json};
+
+    /// JSON stores the names of fields, including those of the core's `SnapshotId`.
+    #[test]
+    fn the_identity_of_a_restored_server_keeps_its_keys() {
+        let stored = serde_json::json!({
+            "format": 2, "cluster_id": "c", "server_id": 1, "membership": [1], "journal_id": 7,
+            "restored": {
+                "cluster_id": "b",
+                "snapshot": { "last": { "term": 2, "index": 400 }, "stamp": 1000 },
+                "state_hash": 9,
+            },
+            "crc32": 2_384_610_741_u32,
+        });
+        let (identity, _) = parse(stored.to_string().as_bytes()).expect("an intact identity");
+        assert_eq!(serde_json::from_slice(&to_json(&identity)).ok(), Some(stored));
+    }
+}
