@@ -278,7 +278,7 @@ fn print_summary(
         header.id,
         header.cluster_id,
         naming::list(header.membership.iter(), ","),
-        header.id.stamp.0,
+        header.id.timestamp.0,
         header.state_hash,
         header.keys,
     )

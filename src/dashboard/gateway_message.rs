@@ -14,8 +14,8 @@ impl MessageSummary {
                 MessageSummary { entries: commands.len(), ..Self::new("Forward", text) }
             }
             PeerMessage::ForwardRefused { .. } => refusal("ForwardReply"),
-            PeerMessage::ReadQuestion { .. } => Self::new("ReadIndex", String::new()),
-            PeerMessage::ReadAnswer { read_index, .. } => {
+            PeerMessage::ReadIndexRequest { .. } => Self::new("ReadIndex", String::new()),
+            PeerMessage::ReadIndexReply { read_index, .. } => {
                 Self::new("ReadIndexReply", format!("index={read_index}"))
             }
             PeerMessage::ReadRefused { .. } => refusal("ReadIndexReply"),

@@ -41,7 +41,9 @@ impl MessageSummary {
                 MessageSummary { is_refusal: it.gap, ..Self::new("InstallSnapshotReply", text) }
             }
             Message::TimeoutNow(_) => Self::new("TimeoutNow", String::new()),
-            Message::Settled(it) => Self::new("FullyReplicated", format!("index={}", it.index)),
+            Message::FullyReplicated(it) => {
+                Self::new("FullyReplicated", format!("index={}", it.index))
+            }
         };
         MessageSummary { term: Some(message.term().0), ..summary }
     }

@@ -73,17 +73,21 @@ fn rule(event: &Event, is_leader: bool) -> (&'static str, &'static str, &'static
             VoteRefusal::NotJoined => ("election", "", "diss. §4.2.1"),
         },
         Event::SteppedDown { .. } => ("election", "", "diss. §6.2"),
-        Event::HandsOver { .. } | Event::HandoverFailed { .. } => ("election", "", "diss. §3.10"),
+        Event::TransferStarted { .. } | Event::TransferFailed { .. } => {
+            ("election", "", "diss. §3.10")
+        }
         Event::Truncated { .. } => ("replication", "AE3", "§5.3"),
         Event::Mismatched { .. } => ("replication", "L3", "§5.3"),
-        Event::LacksVouched { .. } | Event::LacksSettled { .. } => ("replication", "", "§5.3"),
+        Event::LacksAcknowledged { .. } | Event::LacksFullyReplicated { .. } => {
+            ("replication", "", "§5.3")
+        }
         Event::Committed { .. } if is_leader => ("commit", "L4", "§5.4.2"),
         Event::Committed { .. } => ("commit", "AE5", "§5.3"),
         Event::SnapshotSaved { .. } | Event::SendsSnapshot { .. } => ("snapshot", "", "§7"),
         Event::SnapshotInstalled { suffix_kept: true, .. } => ("snapshot", "IS6", "§7"),
         Event::SnapshotInstalled { suffix_kept: false, .. } => ("snapshot", "IS7", "§7"),
         Event::Joins { .. } => ("membership", "", "diss. §4.2.1"),
-        Event::MembersAre { .. } => ("membership", "", "diss. §4.1"),
+        Event::MembershipChanged { .. } => ("membership", "", "diss. §4.1"),
         Event::IgnoredStranger { .. } => ("membership", "", "§6"),
     }
 }
@@ -117,17 +121,18 @@ fn predicate(event: &Event, is_leader: bool) -> String {
         Event::SteppedDown { term, reason } => {
             format!("steps down as the leader of term {}: {}", term.0, why_stepped_down(*reason))
         }
-        Event::HandsOver { successor } => {
+        Event::TransferStarted { successor } => {
             format!("begins to transfer its leadership to {successor}")
         }
-        Event::HandoverFailed { successor } => {
+        Event::TransferFailed { successor } => {
             format!("stays the leader: the transfer to {successor} timed out")
         }
         Event::Truncated { from, last } => format!("deletes {}", entries(*from, *last)),
         Event::Mismatched { follower, prev, next } => {
             format!("finds no match with {follower} at index {prev}, and sets next_index to {next}")
         }
-        Event::LacksVouched { follower, last } | Event::LacksSettled { follower, last } => {
+        Event::LacksAcknowledged { follower, last }
+        | Event::LacksFullyReplicated { follower, last } => {
             format!("finds that {follower} may have lost entry {last}, which it had stored")
         }
         Event::Committed { index } if is_leader => {
@@ -145,7 +150,7 @@ fn predicate(event: &Event, is_leader: bool) -> String {
             format!("installs the snapshot up to index {}, and {log}", snapshot.last.index)
         }
         Event::Joins { server } => format!("adds {server} as a learner"),
-        Event::MembersAre { members, index } => {
+        Event::MembershipChanged { members, index } => {
             let voters: Vec<String> = members.servers().map(|id| id.to_string()).collect();
             format!("takes {{{}}} as the voters from index {index} on", voters.join(", "))
         }

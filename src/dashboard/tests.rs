@@ -14,14 +14,14 @@ const N1: ServerId = ServerId(1);
 const N2: ServerId = ServerId(2);
 
 fn snapshot_at(term: u64, index: u64) -> SnapshotId {
-    SnapshotId { last: EntryId::new(Term(term), Index(index)), stamp: Timestamp(0) }
+    SnapshotId { last: EntryId::new(Term(term), Index(index)), timestamp: Timestamp(0) }
 }
 
 /// A follower among three, whose log has these terms after the snapshot.
 fn follower(snapshot: SnapshotId, terms: &[u64]) -> Raft {
     let entry = |(index, &term)| Entry {
         id: EntryId::new(Term(term), Index(index)),
-        stamp: Timestamp(0),
+        timestamp: Timestamp(0),
         payload: Payload::Noop,
     };
     let entries = (snapshot.last.index.0 + 1..).zip(terms).map(entry).collect();
@@ -67,7 +67,12 @@ fn only_an_event_that_a_rule_of_the_figures_causes_has_its_tag() {
         (Event::LostLeader { leader: N2 }, false, None, "the leader n2"),
         (Event::SteppedDown { term, reason: StepDownReason::HungDisk }, false, None, "disk"),
         (Event::Truncated { from: index, last: index }, false, Some("AE3"), "deletes entry 4"),
-        (Event::LacksVouched { follower: N2, last: index }, true, None, "may have lost entry 4"),
+        (
+            Event::LacksAcknowledged { follower: N2, last: index },
+            true,
+            None,
+            "may have lost entry 4",
+        ),
         (Event::Committed { index }, true, Some("L4"), "commits up to index 4"),
         (Event::Committed { index }, false, Some("AE5"), "learns that index 4"),
         (installed(true), false, Some("IS6"), "keeps"),

@@ -84,7 +84,7 @@ impl Server {
         self.now_ms += 1;
         let index = self.machine.applied_index() + 1;
         let mut bytes = encoding::encode(&write.into(), 0);
-        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
+        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, 1);
         self.apply(index, self.now_ms, &bytes).reply.expect("each request is new")
     }
 

@@ -17,7 +17,7 @@ impl Raft {
         assert_eq!(request.term, self.current_term, "step applies the term rules first");
         self.follow(leader); // [C3]
         self.leader_commit = self.leader_commit.max(request.leader_commit);
-        self.ack_heartbeat(leader, request.round);
+        self.ack_heartbeat(leader, request.heartbeat_seq);
 
         // [AE2] The consistency check. It applies to heartbeats too, because they carry a commit
         // index, which is only meaningful for a log that matches the leader's.

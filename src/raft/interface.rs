@@ -91,7 +91,7 @@ pub struct SnapshotOptions {
     pub tail_bytes: u64,
     /// Bytes of applied, fully replicated entries that stay in memory. With `u64::MAX`, only
     /// snapshots compact the log.
-    pub settled_tail_bytes: u64,
+    pub fully_replicated_tail_bytes: u64,
     /// The most entries compacted per tick, or a 64th of those remaining if that is more. At least
     /// 1.
     pub forget_entries_max: u64,
@@ -112,7 +112,7 @@ impl SnapshotOptions {
         age_ticks_max: u64::MAX,
         retry_ticks: 1,
         tail_bytes: 0,
-        settled_tail_bytes: u64::MAX,
+        fully_replicated_tail_bytes: u64::MAX,
         forget_entries_max: u64::MAX,
         catch_up_bytes_max: 0,
         chunk_bytes: 1000,
@@ -161,17 +161,17 @@ pub enum Refused {
         entries: u64,
     },
     /// The entry might not fit on the leader's disk.
-    #[error("only {room_bytes} bytes are free on the leader's disk")]
-    NoRoom {
+    #[error("only {free_bytes} bytes are free on the leader's disk")]
+    NoSpace {
         /// The free space.
-        room_bytes: u64,
+        free_bytes: u64,
     },
     /// A leadership transfer is in progress.
     #[error("leadership is being transferred")]
     Transferring,
     /// No eligible follower has replied recently.
     #[error("no follower is ready to take over")]
-    NobodyIsReady,
+    NoSuccessor,
     /// The previous membership change is incomplete, or the leader's no-op is not committed yet.
     #[error("the previous membership change is not complete yet")]
     ChangeUnderWay,

@@ -61,7 +61,7 @@ impl Log {
 
     /// The timestamp of the last entry, or of `base` if there is none.
     pub fn last_timestamp(&self) -> Timestamp {
-        self.entries.back().map_or(self.base.stamp, |entry| entry.stamp)
+        self.entries.back().map_or(self.base.timestamp, |entry| entry.timestamp)
     }
 
     /// The index of the last entry.
@@ -181,7 +181,7 @@ impl Log {
             return self.base;
         }
         let entry = self.entry_at(index).expect("the index is within the log");
-        SnapshotId { last: entry.id, stamp: entry.stamp }
+        SnapshotId { last: entry.id, timestamp: entry.timestamp }
     }
 
     /// The highest index that leaves at least `bytes` of entries between it and `end`; `base` if

@@ -224,6 +224,6 @@ impl Raft {
 
     pub(super) fn record_membership(&mut self) {
         let (members, index) = (self.log.membership().clone(), self.log.membership_index());
-        self.record(Event::MembersAre { members, index });
+        self.record(Event::MembershipChanged { members, index });
     }
 }

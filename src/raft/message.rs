@@ -13,8 +13,8 @@ use thiserror::Error;
 
 use super::types::{Bytes, Entry, EntryId, Index, NUMBER_MAX, Payload, SnapshotId, Term};
 
-/// The sequence number of heartbeats within a term. Public fields of this type are named `round`,
-/// after the "round of heartbeats" of the dissertation.
+/// The sequence number of heartbeats within a term. Each number stands for one "round of
+/// heartbeats" of the dissertation.
 ///
 /// An AppendEntries carries it, and the follower returns it in a *heartbeat ack*. That proves that
 /// the follower was still in the leader's term after the leader first sent this number, which is
@@ -59,7 +59,7 @@ pub enum Message {
     /// A RequestVote that follows `TimeoutNow`. It is handled even by a server with a live leader.
     TransferVote(RequestVote),
     /// How much of the log is fully replicated.
-    Settled(FullyReplicated),
+    FullyReplicated(FullyReplicated),
 }
 
 /// The reply to a `PreVote`.
@@ -105,7 +105,7 @@ pub struct AppendEntries {
     pub leader_commit: Index,
     /// The heartbeat sequence number to acknowledge at once, or 0 for none. Entries are
     /// acknowledged in either case, when they are on disk.
-    pub round: HeartbeatSeq,
+    pub heartbeat_seq: HeartbeatSeq,
 }
 
 impl AppendEntries {
@@ -123,7 +123,7 @@ pub struct AppendEntriesReply {
     /// The follower's current term, for the leader to update itself.
     pub term: Term,
     /// The heartbeat ack: the highest sequence number received since the last reply, or 0.
-    pub round: HeartbeatSeq,
+    pub heartbeat_seq: HeartbeatSeq,
     /// The follower's log matches the leader's up to here *and is on disk*.
     pub match_index: Index,
     /// Set if the consistency check failed.
@@ -248,7 +248,7 @@ impl Message {
             Message::InstallSnapshotReply(message) => message.term,
             Message::TimeoutNow(message) => message.term,
             Message::TransferVote(message) => message.term,
-            Message::Settled(message) => message.term,
+            Message::FullyReplicated(message) => message.term,
         }
     }
 
@@ -267,7 +267,7 @@ impl Message {
             Message::InstallSnapshot(request) => request.check_shape(),
             Message::InstallSnapshotReply(reply) => check_number(reply.last_index.0),
             Message::TimeoutNow(request) => check_request_term(request.term),
-            Message::Settled(request) => {
+            Message::FullyReplicated(request) => {
                 check_request_term(request.term)?;
                 check_number(request.index.0)
             }
@@ -281,7 +281,7 @@ impl AppendEntries {
         check_request_term(self.term)?;
         check_position(self.prev, self.term)?;
         check_number(self.leader_commit.0)?;
-        check_number(self.round.0)?;
+        check_number(self.heartbeat_seq.0)?;
         let mut before = self.prev;
         for entry in &self.entries {
             let follows = entry.id.index == before.index.next() && entry.id.term >= before.term;
@@ -300,7 +300,7 @@ impl AppendEntries {
 
 impl AppendEntriesReply {
     fn check_shape(&self) -> Result<(), Malformed> {
-        check_number(self.round.0)?;
+        check_number(self.heartbeat_seq.0)?;
         check_number(self.match_index.0)?;
         if let Some(mismatch) = self.mismatch {
             check_number(mismatch.prev_index.0)?;

@@ -303,7 +303,7 @@ impl Raft {
             }
             // ext::transfer
             Message::TimeoutNow(request) => self.handle_timeout_now(from, &request),
-            Message::Settled(notice) => self.handle_fully_replicated(&notice),
+            Message::FullyReplicated(notice) => self.handle_fully_replicated(&notice),
         }
         self.check_invariants();
     }
@@ -334,7 +334,7 @@ impl Raft {
             Role::Candidate(_) => messages.extend(self.take_vote_request(to)),
             Role::Leader(_) => {
                 // This notice accompanies a heartbeat, so it is taken while that is still due.
-                messages.extend(self.take_fully_replicated(to).map(Message::Settled));
+                messages.extend(self.take_fully_replicated(to).map(Message::FullyReplicated));
                 messages.extend(self.take_append_entries(to).map(Message::AppendEntries));
                 // ext::transfer
                 messages.extend(self.take_timeout_now(to).map(Message::TimeoutNow));

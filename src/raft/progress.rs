@@ -45,25 +45,25 @@ pub struct Progress {
     /// A heartbeat is due, to restart the follower's election timer. Any AppendEntries serves as a
     /// heartbeat, and clears this flag.
     pub beat_due: bool,
-    /// The next AppendEntries must request a heartbeat ack (an "echo" in the names of these
-    /// fields). Without acks, the leader could not tell an idle follower from a dead follower.
-    pub echo_due: bool,
-    /// The last heartbeat sequence number sent (a "round" in the names of these fields). A read
-    /// that waits for no higher number needs no further message. Going back to probing resets it to
-    /// the last number acknowledged, because later messages may be lost.
-    pub round_sent: HeartbeatSeq,
+    /// The next AppendEntries must request a heartbeat ack. Without acks, the leader could not tell
+    /// an idle follower from a dead follower.
+    pub ack_due: bool,
+    /// The last heartbeat sequence number sent. A read that waits for no higher number needs no
+    /// further message. Going back to probing resets it to the last number acknowledged, because
+    /// later messages may be lost.
+    pub sent_seq: HeartbeatSeq,
     /// The highest heartbeat sequence number that the follower has acknowledged. The follower
     /// counts towards the majority of every read that waits for this number or a lower number.
-    pub round_echoed: HeartbeatSeq,
+    pub acked_seq: HeartbeatSeq,
     /// How many other followers acknowledged that number first. It ranks the followers by speed, so
     /// that reads can contact only the fastest (`ext::read_fanout`).
-    pub echoed_after: usize,
+    pub acked_after: usize,
     /// The commit index that the follower has if the last message arrived. Only a higher commit
     /// index is worth a message of its own (`ext::commit_notice`).
     pub commit_sent: Index,
-    /// The last fully replicated ("settled") index sent, so that heartbeats do not repeat the same
-    /// notice (`snapshot::early_compaction`).
-    pub settled_sent: Index,
+    /// The last fully replicated index sent, so that heartbeats do not repeat the same notice
+    /// (`snapshot::early_compaction`).
+    pub fully_replicated_sent: Index,
     /// The follower's clients wait for the entries up to here to commit. Until `commit_sent`
     /// reaches this index, neither entries nor commit notices wait for a tick (`ext::thrifty`,
     /// `ext::commit_notice`).
@@ -107,12 +107,12 @@ impl Progress {
             snapshots_in_a_row: 0,
             heard_ago_ticks: 0,
             beat_due: true,
-            echo_due: true,
-            round_sent: HeartbeatSeq::NONE,
-            round_echoed: HeartbeatSeq::NONE,
-            echoed_after: 0,
+            ack_due: true,
+            sent_seq: HeartbeatSeq::NONE,
+            acked_seq: HeartbeatSeq::NONE,
+            acked_after: 0,
             commit_sent: Index::ZERO,
-            settled_sent: Index::ZERO,
+            fully_replicated_sent: Index::ZERO,
             commit_awaited: Index::ZERO,
             may_tell_commit: true,
             may_get_entries: true,
@@ -150,7 +150,7 @@ impl Progress {
     /// that was lost.
     pub fn heartbeat(&mut self, needs_ack: bool) {
         self.beat_due = true;
-        self.echo_due |= needs_ack;
+        self.ack_due |= needs_ack;
         match &mut self.mode {
             Mode::Probe { sent } => *sent = false,
             Mode::Snapshot(transfer) => transfer.ask = true,
@@ -163,11 +163,11 @@ impl Progress {
         let last_new_index = request.last_new_index();
         if !request.entries.is_empty() {
             self.sent(last_new_index, request.entries.iter().map(Entry::bytes).sum());
-        } else if request.round == HeartbeatSeq::NONE {
+        } else if request.heartbeat_seq == HeartbeatSeq::NONE {
             self.may_tell_commit = false;
         }
         // The follower commits nothing beyond the last entry of the request [AE5].
-        self.message_sent(request.leader_commit.min(last_new_index), request.round);
+        self.message_sent(request.leader_commit.min(last_new_index), request.heartbeat_seq);
     }
 
     /// Records that the entries from `next_index` to `last` were sent.
@@ -185,8 +185,8 @@ impl Progress {
         self.commit_sent = commit_index;
         self.beat_due = false;
         if seq != HeartbeatSeq::NONE {
-            self.round_sent = seq;
-            self.echo_due = false;
+            self.sent_seq = seq;
+            self.ack_due = false;
             if let Mode::Probe { sent } = &mut self.mode {
                 *sent = true;
             }
@@ -251,8 +251,8 @@ impl Progress {
     /// repeat them, because a delayed acknowledgement can end probing before the probe is sent.
     fn assume_notices_lost(&mut self) {
         self.commit_sent = Index::ZERO;
-        self.settled_sent = Index::ZERO;
-        self.round_sent = self.round_echoed;
+        self.fully_replicated_sent = Index::ZERO;
+        self.sent_seq = self.acked_seq;
     }
 
     /// Panics if the fields contradict each other. Only the simulator and the tests call it.

@@ -35,12 +35,10 @@ pub struct UnconfirmedRead {
     pub read: ReadId,
     /// The read index. It covers every write that completed before the read arrived.
     pub index: Index,
-    /// The heartbeat sequence number to wait for, which is called `seq` elsewhere. A majority must
-    /// acknowledge it or a later one.
-    pub round: HeartbeatSeq,
-    /// The requester of the read: a follower, or the leader itself. It is called `requester`
-    /// elsewhere.
-    pub asker: ServerId,
+    /// The heartbeat sequence number to wait for. A majority must acknowledge it or a later one.
+    pub heartbeat_seq: HeartbeatSeq,
+    /// The requester of the read: a follower, or the leader itself.
+    pub requester: ServerId,
 }
 
 /// The result of a ReadIndex request.
@@ -79,13 +77,14 @@ impl Raft {
         // An ack of the current number may have been sent before the read arrived.
         // Another leader could have been elected and completed a write in between.
         // Mutant: `read-joins-old-heartbeat`
-        let seq = leader.heartbeat_seq.next();
-        let pending = UnconfirmedRead { read, index, round: seq, asker: requester };
+        let heartbeat_seq = leader.heartbeat_seq.next();
+        let pending = UnconfirmedRead { read, index, heartbeat_seq, requester };
         if self.is_confirmed(leader, &pending) {
             self.finish_read(&pending, ReadOutcome::Ready { read, index });
         } else if let Role::Leader(leader) = &mut self.role {
+            let last = leader.reads.back().unwrap_or(&pending);
             assert!(
-                leader.reads.back().is_none_or(|last| last.round <= seq && last.index <= index),
+                last.heartbeat_seq <= heartbeat_seq && last.index <= index,
                 "sequence numbers and read indexes never decrease along the queue"
             );
             leader.reads.push_back(pending);
@@ -95,14 +94,14 @@ impl Raft {
 
     /// Whether reads wait for a heartbeat that this follower should get and has not been sent.
     pub(super) fn reads_need_ack(&self, leader: &Leader, follower: ServerId) -> bool {
-        leader.seq_needed_by_reads() > leader.progress[&follower].round_sent
+        leader.seq_needed_by_reads() > leader.progress[&follower].sent_seq
             && !self.reads_skip(leader, follower) // ext::read_fanout
     }
 
     /// On a leader, the heartbeat sequence number that the oldest unconfirmed read waits for.
     pub fn awaited_heartbeat_seq(&self) -> Option<HeartbeatSeq> {
         let Role::Leader(leader) = &self.role else { return None };
-        leader.reads.front().map(|read| read.round)
+        leader.reads.front().map(|read| read.heartbeat_seq)
     }
 
     /// Whether a majority followed this leader after the read arrived, and its index is committed.
@@ -111,9 +110,11 @@ impl Raft {
     /// overwritten. The requester counts as only one server, because it can be on the same side of
     /// the partition.
     fn is_confirmed(&self, leader: &Leader, read: &UnconfirmedRead) -> bool {
-        let UnconfirmedRead { index, round: seq, asker: requester, .. } = *read;
+        let UnconfirmedRead { index, heartbeat_seq, requester, .. } = *read;
         let has_acked = |server: ServerId| {
-            server == self.id || server == requester || leader.progress[&server].round_echoed >= seq
+            server == self.id
+                || server == requester
+                || leader.progress[&server].acked_seq >= heartbeat_seq
         };
         // Mutant: `read-without-heartbeat`
         // Mutant: `requester-is-enough`
@@ -133,7 +134,7 @@ impl Raft {
             return;
         }
         let peers = self.log.membership().peers_of(self.id);
-        let acks = peers.map(|peer| leader.progress[&peer].round_echoed);
+        let acks = peers.map(|peer| leader.progress[&peer].acked_seq);
         let newest_ack = acks.max().unwrap_or(HeartbeatSeq(u64::MAX)); // a sole voter needs none
         let mut reads = std::mem::take(&mut leader.reads);
         let (count_before, mut position) = (reads.len(), 0);
@@ -143,7 +144,7 @@ impl Raft {
         // was uncommitted, it stays queued until an ack for its sequence number arrives.
         while let Role::Leader(leader) = &self.role
             && let Some(read) = reads.get(position)
-            && read.round <= newest_ack
+            && read.heartbeat_seq <= newest_ack
             && read.index <= self.commit_index
         {
             if !self.is_confirmed(leader, read) {
@@ -169,7 +170,7 @@ impl Raft {
     }
 
     fn finish_read(&mut self, read: &UnconfirmedRead, outcome: ReadOutcome) {
-        let is_local = read.asker == self.id;
+        let is_local = read.requester == self.id;
         let queue = if is_local { &mut self.local_reads } else { &mut self.remote_reads };
         queue.push_back(outcome);
     }
@@ -200,7 +201,7 @@ impl Raft {
 impl Leader {
     /// The highest heartbeat sequence number that a read waits for.
     pub(super) fn seq_needed_by_reads(&self) -> HeartbeatSeq {
-        self.reads.back().map_or(HeartbeatSeq::NONE, |read| read.round)
+        self.reads.back().map_or(HeartbeatSeq::NONE, |read| read.heartbeat_seq)
     }
 
     /// The sequence number for a message that is being built now. It advances here rather than when
@@ -212,10 +213,10 @@ impl Leader {
 
     /// Records a heartbeat ack, and how many followers were faster (for `ext::read_fanout`).
     pub(super) fn record_heartbeat_ack(&mut self, from: ServerId, seq: HeartbeatSeq) {
-        let faster = self.progress.values().filter(|other| other.round_echoed >= seq).count();
+        let faster = self.progress.values().filter(|other| other.acked_seq >= seq).count();
         let Some(progress) = self.progress.get_mut(&from) else { return };
-        if seq > progress.round_echoed {
-            (progress.round_echoed, progress.echoed_after) = (seq, faster);
+        if seq > progress.acked_seq {
+            (progress.acked_seq, progress.acked_after) = (seq, faster);
         }
     }
 }

@@ -121,7 +121,7 @@ impl Raft {
     pub(super) fn append_as_leader(&mut self, payload: Payload) -> EntryId {
         assert!(self.is_leader(), "only the leader creates entries");
         let id = EntryId::new(self.current_term, self.log.last_index().next());
-        self.log.append(Entry { id, stamp: self.next_timestamp(), payload }); // ext::log_time
+        self.log.append(Entry { id, timestamp: self.next_timestamp(), payload }); // ext::log_time
         id
     }
 
@@ -157,9 +157,10 @@ impl Raft {
         let needs_ack = self.needs_heartbeat_ack(leader, to);
 
         let Role::Leader(leader) = &mut self.role else { return None };
-        let seq = if needs_ack { leader.heartbeat_seq_to_send() } else { HeartbeatSeq::NONE };
+        let heartbeat_seq =
+            if needs_ack { leader.heartbeat_seq_to_send() } else { HeartbeatSeq::NONE };
         let (term, leader_commit) = (self.current_term, self.commit_index);
-        let request = AppendEntries { term, prev, entries, leader_commit, round: seq };
+        let request = AppendEntries { term, prev, entries, leader_commit, heartbeat_seq };
         leader.progress.get_mut(&to)?.request_sent(&request);
         Some(request)
     }
@@ -182,7 +183,7 @@ impl Raft {
     /// a request that carries only a new commit index.
     pub(super) fn needs_heartbeat_ack(&self, leader: &Leader, to: ServerId) -> bool {
         let progress = &leader.progress[&to];
-        progress.echo_due
+        progress.ack_due
             || progress.mode == (Mode::Probe { sent: false })
             || self.reads_need_ack(leader, to)
     }
@@ -201,7 +202,7 @@ impl Raft {
     ) {
         assert_eq!(reply.term, self.current_term, "step drops stale replies");
         let Role::Leader(leader) = &mut self.role else { return };
-        leader.record_heartbeat_ack(from, reply.round);
+        leader.record_heartbeat_ack(from, reply.heartbeat_seq);
         let Some(progress) = leader.progress.get_mut(&from) else { return };
         assert!(
             reply.match_index <= self.log.last_index(),

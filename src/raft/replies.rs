@@ -42,7 +42,7 @@ pub struct PendingReplies {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PendingAppendReply {
     /// The highest heartbeat sequence number to acknowledge.
-    pub round: HeartbeatSeq,
+    pub heartbeat_seq: HeartbeatSeq,
     /// The last failed consistency check, unless one has succeeded since.
     pub mismatch: Option<Mismatch>,
 }
@@ -82,7 +82,7 @@ impl Raft {
     pub(super) fn ack_heartbeat(&mut self, leader: ServerId, seq: HeartbeatSeq) {
         if seq != HeartbeatSeq::NONE {
             let reply = self.pending_append_reply(leader);
-            reply.round = reply.round.max(seq);
+            reply.heartbeat_seq = reply.heartbeat_seq.max(seq);
         }
     }
 
@@ -122,7 +122,7 @@ impl Raft {
         if std::mem::take(&mut pending.our_term) {
             replies.push(Message::AppendEntriesReply(AppendEntriesReply {
                 term,
-                round: HeartbeatSeq::NONE,
+                heartbeat_seq: HeartbeatSeq::NONE,
                 match_index: Index::ZERO,
                 mismatch: None,
             }));
@@ -133,11 +133,11 @@ impl Raft {
             replies.push(Message::InstallSnapshotReply(reply));
         }
         if pending.append.is_some() || self.has_entries_to_ack(to) {
-            let PendingAppendReply { round: seq, mismatch } =
+            let PendingAppendReply { heartbeat_seq, mismatch } =
                 pending.append.take().unwrap_or_default();
             let match_index = self.durable_match_index();
             self.acked_index = self.acked_index.max(match_index);
-            let reply = AppendEntriesReply { term, round: seq, match_index, mismatch };
+            let reply = AppendEntriesReply { term, heartbeat_seq, match_index, mismatch };
             replies.push(Message::AppendEntriesReply(reply));
         }
         if pending != PendingReplies::default() {

@@ -132,12 +132,13 @@ pub struct SnapshotId {
     /// lastIncludedTerm and lastIncludedIndex (Figure 13).
     pub last: EntryId,
     /// The timestamp of that entry.
-    pub stamp: Timestamp,
+    #[serde(rename = "stamp")] // its key in `identity.json`
+    pub timestamp: Timestamp,
 }
 
 impl SnapshotId {
     /// The empty state before the first entry.
-    pub const NONE: SnapshotId = SnapshotId { last: EntryId::ZERO, stamp: Timestamp(0) };
+    pub const NONE: SnapshotId = SnapshotId { last: EntryId::ZERO, timestamp: Timestamp(0) };
 }
 
 /// The content of an entry.
@@ -171,7 +172,7 @@ pub struct Entry {
     /// The entry's term and index.
     pub id: EntryId,
     /// When the leader appended it.
-    pub stamp: Timestamp,
+    pub timestamp: Timestamp,
     /// A command takes effect when the entry is applied. A membership takes effect as soon as the
     /// entry is in a server's log (§6).
     pub payload: Payload,

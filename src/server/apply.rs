@@ -189,7 +189,7 @@ pub(super) fn apply(
 ) -> Option<Applied> {
     // Use the entry's timestamp and never the local clock, so that all servers expire the same
     // keys.
-    let (index, timestamp_ms) = (committed.entry.id.index.0, committed.entry.stamp.0);
+    let (index, timestamp_ms) = (committed.entry.id.index.0, committed.entry.timestamp.0);
     let period = machine.clock_ms() / STATE_HASH_EVERY_MS;
     let body = committed.into_body();
     let is_user_change = matches!(body, Some(EntryBody::UserChange(..)));
@@ -228,7 +228,7 @@ pub(crate) fn split_after_hash(
 ) -> VecDeque<Task> {
     let period = machine.clock_ms() / STATE_HASH_EVERY_MS;
     let is_hashed = |task: &Task| match task {
-        Task::Apply(committed) => committed.entry.stamp.0 / STATE_HASH_EVERY_MS > period,
+        Task::Apply(committed) => committed.entry.timestamp.0 / STATE_HASH_EVERY_MS > period,
         _ => false,
     };
     tasks.iter().position(is_hashed).map_or_else(VecDeque::new, |at| tasks.split_off(at + 1))
@@ -343,10 +343,10 @@ mod tests {
     #[test]
     fn a_state_is_hashed_once_in_each_period_of_log_time() {
         let mut machine = StateMachine::default();
-        let mut hashed_after = |index, stamp| {
-            let (id, stamp) = (EntryId::new(Term(1), Index(index)), Timestamp(stamp));
+        let mut hashed_after = |index, timestamp| {
+            let (id, timestamp) = (EntryId::new(Term(1), Index(index)), Timestamp(timestamp));
             let tasks =
-                &mut [Task::Apply(Entry { id, stamp, payload: Payload::Noop }.into())].into();
+                &mut [Task::Apply(Entry { id, timestamp, payload: Payload::Noop }.into())].into();
             let (clock, limits, handoff) =
                 (Default::default(), Default::default(), &mut LocalHandoff::default());
             let (executed, _) = run_tasks(&mut machine, tasks, clock, limits, handoff, ());

@@ -64,7 +64,7 @@ branches! {
     ReadsStalled: "gateway: a ReadIndex request is repeated after a timeout",
     ReadRefused: "gateway: a refused ReadIndex request is retried later",
     OwnReadFailed: "gateway: a deposed leader retries its own reads",
-    ReadAnswerToOldIncarnation: "gateway: a read index is for an old incarnation",
+    ReadIndexReplyToOldIncarnation: "gateway: a read index is for an old incarnation",
     WaitExpired: "gateway: WAITINDEX times out",
     ReadRetried: "gateway: a read waits for a newer state",
     ReadSuperseded: "gateway: a read is repeated behind an earlier one",

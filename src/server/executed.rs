@@ -106,16 +106,16 @@ mod tests {
     #[test]
     fn expired_keys_take_memory_until_they_are_removed() {
         let mut machine = StateMachine::default();
-        let set = |serial: u64| {
+        let set = |sequence: u64| {
             let set = Command::Set {
-                key: Bytes::from(serial.to_string()),
+                key: Bytes::from(sequence.to_string()),
                 value: Bytes::default(),
                 condition: Condition::Always,
                 expiry: Expiry::Set(Deadline::In(10)),
                 answer: SetReply::Done,
             };
             let mut command = encoding::encode(&set.into(), 0);
-            let request = RequestId { server: 1, incarnation: 1, serial };
+            let request = RequestId { server: 1, incarnation: 1, sequence };
             encoding::tag(&mut command, request, 1);
             command
         };

@@ -58,7 +58,8 @@ mod tests {
     /// S82: a snapshot that arrives twice is installed once, and the applier finds its state.
     #[test]
     fn discarding_a_duplicate_state_keeps_the_first_copy() {
-        let snapshot = SnapshotId { last: EntryId::new(Term(1), Index(5)), stamp: Timestamp(7) };
+        let snapshot =
+            SnapshotId { last: EntryId::new(Term(1), Index(5)), timestamp: Timestamp(7) };
         let mut handoff = LocalHandoff::default();
         handoff.restored.push((snapshot, StateMachine::default()));
         handoff.restored.push((snapshot, StateMachine::default()));

@@ -101,11 +101,11 @@ impl Server {
             PeerMessage::ForwardRefused { incarnation, attempt } => {
                 self.gateway.handle_forward_refused(from, incarnation, attempt);
             }
-            PeerMessage::ReadQuestion { question } => self.handle_read_request(from, question),
-            PeerMessage::ReadAnswer { question, read_index } => {
-                self.gateway.handle_read_answer(question, read_index);
+            PeerMessage::ReadIndexRequest { request } => self.handle_read_request(from, request),
+            PeerMessage::ReadIndexReply { request, read_index } => {
+                self.gateway.handle_read_index_reply(request, read_index);
             }
-            PeerMessage::ReadRefused { question } => self.gateway.handle_read_refused(question),
+            PeerMessage::ReadRefused { request } => self.gateway.handle_read_refused(request),
             // ext::divergence
             PeerMessage::StateHash { index, hash } => {
                 let (id, state) = (self.raft.id(), StateHash { index, hash });

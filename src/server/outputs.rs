@@ -97,7 +97,7 @@ impl Server {
         self.time.attach_correction(&mut gateway, self.raft.current_term()); // ext::time
         for message in &gateway {
             // The peer's reads wait until it learns that this index is committed.
-            if let PeerMessage::ReadAnswer { read_index: index, .. }
+            if let PeerMessage::ReadIndexReply { read_index: index, .. }
             | PeerMessage::TimeCorrection { index, .. } = message
             {
                 self.raft.await_commit(to, *index);

@@ -76,7 +76,7 @@ pub(crate) fn replace_if_skipped(skipped: &BTreeSet<EntryId>, entry: &mut Entry)
 
 /// Applies a committed entry outside a server, where nobody needs its events.
 pub(crate) fn replay(state: &mut StateMachine, entry: &Entry) -> Option<Reply> {
-    let (index, timestamp_ms, events) = (entry.id.index.0, entry.stamp.0, &mut Vec::new());
+    let (index, timestamp_ms, events) = (entry.id.index.0, entry.timestamp.0, &mut Vec::new());
     let Payload::Command(command) = &entry.payload else {
         state.apply_leader_entry(index, timestamp_ms, None, events);
         return None;
@@ -222,7 +222,7 @@ pub(crate) fn check_header(
 ) -> Result<(), StateFileError> {
     let checks = [
         ("the index", applied_index == header.id.last.index.0),
-        ("the log time", clock_ms == header.id.stamp.0),
+        ("the log time", clock_ms == header.id.timestamp.0),
         ("the hash", state_hash == header.state_hash),
     ];
     let differing = checks.into_iter().find(|(_, agrees)| !agrees);
@@ -245,7 +245,7 @@ mod tests {
         let save_at = |state: &mut StateMachine, index: u64| {
             state.apply_leader_entry(index, index, None, &mut Vec::new());
             let last = EntryId::new(Term(1), Index(index));
-            let id = SnapshotId { last, stamp: Timestamp(index) };
+            let id = SnapshotId { last, timestamp: Timestamp(index) };
             save(&snapshots, "c", vec![ServerId(1)], id, state).expect("memory").length_bytes()
         };
         save_at(&mut state, 1);

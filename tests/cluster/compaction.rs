@@ -301,7 +301,7 @@ fn falsify_snapshot(cluster: &Cluster, id: usize) {
     let (id, membership) = (file.id(), file.header().membership.clone());
     let mut state = StateMachine::default();
     for index in 1..=id.last.index.0 {
-        state.apply_leader_entry(index, id.stamp.0, None, &mut Vec::new());
+        state.apply_leader_entry(index, id.timestamp.0, None, &mut Vec::new());
     }
     fs::remove_file(file.path()).expect("a writable directory");
     state_file::save(&snapshots, &cluster.id, membership, id, &state).expect("write the snapshot");

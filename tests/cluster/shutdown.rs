@@ -138,7 +138,7 @@ fn a_panic_in_one_thread_exits_the_process() {
     for term in [Term(49), Term(50)] {
         let entry = Entry {
             id: EntryId::new(term, Index(1)),
-            stamp: Timestamp::default(),
+            timestamp: Timestamp::default(),
             payload: Payload::Noop,
         };
         let message = AppendEntries {

@@ -19,9 +19,9 @@ pub fn message(message: &Message) -> String {
         Message::AppendEntries(it) => {
             let entries = ids(&it.entries);
             let commit = it.leader_commit;
-            let round = round(it.round);
+            let seq = show_seq(it.heartbeat_seq);
             format!(
-                "AppendEntries {} prev={} entries={entries} commit={commit}{round}",
+                "AppendEntries {} prev={} entries={entries} commit={commit}{seq}",
                 it.term, it.prev
             )
         }
@@ -33,7 +33,7 @@ pub fn message(message: &Message) -> String {
                 "AppendEntriesReply {} match={}{}{mismatch}",
                 it.term,
                 it.match_index,
-                round(it.round)
+                show_seq(it.heartbeat_seq)
             )
         }
         Message::InstallSnapshot(it) => format!(
@@ -47,7 +47,7 @@ pub fn message(message: &Message) -> String {
         }
         Message::TimeoutNow(it) => format!("TimeoutNow {}", it.term),
         Message::TransferVote(it) => format!("TransferVote {} last={}", it.term, it.last),
-        Message::Settled(it) => format!("Settled {} index={}", it.term, it.index),
+        Message::FullyReplicated(it) => format!("Settled {} index={}", it.term, it.index),
     }
 }
 
@@ -95,6 +95,6 @@ fn granted(granted: bool) -> &'static str {
     if granted { "granted" } else { "refused" }
 }
 
-fn round(round: HeartbeatSeq) -> String {
-    if round == HeartbeatSeq(0) { String::new() } else { format!(" round={}", round.0) }
+fn show_seq(seq: HeartbeatSeq) -> String {
+    if seq == HeartbeatSeq(0) { String::new() } else { format!(" round={}", seq.0) }
 }

@@ -46,7 +46,8 @@ pub fn command(text: &str) -> Command {
 
 /// An entry whose command is made from its id, so that two entries with one id are equal.
 pub fn entry(id: EntryId) -> Entry {
-    Entry { id, stamp: Timestamp::default(), payload: Payload::Command(command(&format!("{id}"))) }
+    let payload = Payload::Command(command(&format!("{id}")));
+    Entry { id, timestamp: Timestamp::default(), payload }
 }
 
 fn entries(ids: &[(u64, u64)]) -> Vec<Entry> {
@@ -377,7 +378,7 @@ pub fn append(term: Term) -> Append {
         prev: EntryId::ZERO,
         entries: Vec::new(),
         leader_commit: Index::ZERO,
-        round: HeartbeatSeq(0),
+        heartbeat_seq: HeartbeatSeq(0),
     })
 }
 
@@ -396,7 +397,7 @@ impl Append {
     /// With one entry that makes these servers the members.
     pub fn members(mut self, id: EntryId, members: Membership) -> Append {
         let payload = Payload::Membership(members);
-        self.0.entries = vec![Entry { id, stamp: Timestamp::default(), payload }];
+        self.0.entries = vec![Entry { id, timestamp: Timestamp::default(), payload }];
         self
     }
 
@@ -406,8 +407,8 @@ impl Append {
     }
 
     /// Requesting a heartbeat ack.
-    pub fn round(mut self, round: u64) -> Append {
-        self.0.round = HeartbeatSeq(round);
+    pub fn seq(mut self, seq: u64) -> Append {
+        self.0.heartbeat_seq = HeartbeatSeq(seq);
         self
     }
 }
@@ -425,7 +426,7 @@ pub struct Reply(AppendEntriesReply);
 pub fn reply(term: Term) -> Reply {
     Reply(AppendEntriesReply {
         term,
-        round: HeartbeatSeq(0),
+        heartbeat_seq: HeartbeatSeq(0),
         match_index: Index::ZERO,
         mismatch: None,
     })
@@ -437,8 +438,8 @@ impl Reply {
         self
     }
 
-    pub fn round(mut self, round: u64) -> Reply {
-        self.0.round = HeartbeatSeq(round);
+    pub fn seq(mut self, seq: u64) -> Reply {
+        self.0.heartbeat_seq = HeartbeatSeq(seq);
         self
     }
 
@@ -456,14 +457,14 @@ impl From<Reply> for Message {
 }
 
 pub fn snapshot(index: u64, term: u64) -> SnapshotId {
-    SnapshotId { last: at(index, term), stamp: Timestamp::default() }
+    SnapshotId { last: at(index, term), timestamp: Timestamp::default() }
 }
 
 /// A chunk of a snapshot of 2500 bytes that ends at `last`.
 pub fn install(term: Term, last: EntryId, offset_bytes: u64, length_bytes: u64) -> Message {
     Message::InstallSnapshot(InstallSnapshot {
         term,
-        snapshot: SnapshotId { last, stamp: Timestamp::default() },
+        snapshot: SnapshotId { last, timestamp: Timestamp::default() },
         total_bytes: 2500,
         offset_bytes,
         length_bytes,

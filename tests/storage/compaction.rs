@@ -46,7 +46,7 @@ fn open_journal(
 fn entry(index: u64, term: u64) -> Entry {
     let command = Command::from(format!("{index}@{term}").as_bytes());
     let id = EntryId::new(Term(term), Index(index));
-    Entry { id, stamp: Timestamp(7 * index), payload: Payload::Command(command) }
+    Entry { id, timestamp: Timestamp(7 * index), payload: Payload::Command(command) }
 }
 
 fn write(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Write {
@@ -56,7 +56,7 @@ fn write(term: u64, indexes: std::ops::RangeInclusive<u64>) -> Write {
 }
 
 fn id(index: u64, term: u64) -> SnapshotId {
-    SnapshotId { last: EntryId::new(Term(term), Index(index)), stamp: Timestamp(7 * index) }
+    SnapshotId { last: EntryId::new(Term(term), Index(index)), timestamp: Timestamp(7 * index) }
 }
 
 fn open_snapshots<D: Disk>(disk: D) -> Result<(Snapshots<D>, Discovered<D>), SnapshotError> {

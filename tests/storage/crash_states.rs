@@ -73,7 +73,7 @@ fn entry(index: u64, term: u64) -> Entry {
         0 => Payload::Noop,
         _ => Payload::Command(Command::from(format!("{index}@{term}").as_bytes())),
     };
-    Entry { id: EntryId::new(Term(term), Index(index)), stamp: Timestamp(7 * index), payload }
+    Entry { id: EntryId::new(Term(term), Index(index)), timestamp: Timestamp(7 * index), payload }
 }
 
 fn hard_state(term: u64, vote: u32) -> Option<HardState> {

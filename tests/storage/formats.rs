@@ -39,7 +39,7 @@ fn entry(index: u64, term: u64) -> Entry {
         0 => Payload::Noop,
         _ => Payload::Command(Command::from(format!("{index}@{term}").repeat(5).as_bytes())),
     };
-    Entry { id: EntryId::new(Term(term), Index(index)), stamp: Timestamp(7 * index), payload }
+    Entry { id: EntryId::new(Term(term), Index(index)), timestamp: Timestamp(7 * index), payload }
 }
 
 fn peer(incarnation: u64, run_id: u64) -> PeerIncarnation {
@@ -66,7 +66,7 @@ fn append<D: Disk>(journal: &mut Journal<D>, writes: &[Write]) {
 }
 
 fn snapshot_id(index: u64, term: u64) -> SnapshotId {
-    SnapshotId { last: EntryId::new(Term(term), Index(index)), stamp: Timestamp(7 * index) }
+    SnapshotId { last: EntryId::new(Term(term), Index(index)), timestamp: Timestamp(7 * index) }
 }
 
 fn open_snapshots(directory: &DataDirectory) -> (Snapshots<RealDisk>, Discovered<RealDisk>) {

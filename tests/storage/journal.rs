@@ -24,7 +24,7 @@ fn entry(index: u64, term: u64) -> Entry {
     let command = Command::from(format!("{index}@{term}").as_bytes());
     Entry {
         id: EntryId::new(Term(term), Index(index)),
-        stamp: Timestamp(7 * index),
+        timestamp: Timestamp(7 * index),
         payload: Payload::Command(command),
     }
 }
@@ -345,7 +345,7 @@ fn crafted_records_are_refused() {
     let (second, lower) = (at(1, 1), at(2, 0));
     let base = |index, term| {
         let last = EntryId::new(Term(term), Index(index));
-        Record::Base(SnapshotId { last, stamp: Timestamp(0) })
+        Record::Base(SnapshotId { last, timestamp: Timestamp(0) })
     };
     let (hard_state, last) = (HardState::default(), EntryId::ZERO);
     let head = Record::Head { incarnation: 0, run_id: 0, hard_state, last };

@@ -25,7 +25,7 @@ fn options() -> Options {
 }
 
 fn id(index: u64, term: u64) -> SnapshotId {
-    SnapshotId { last: EntryId::new(Term(term), Index(index)), stamp: Timestamp(7 * index) }
+    SnapshotId { last: EntryId::new(Term(term), Index(index)), timestamp: Timestamp(7 * index) }
 }
 
 fn header(id: SnapshotId) -> Header {
@@ -286,13 +286,13 @@ fn an_unexpected_snapshot_is_refused() {
         receiver.store(0, bytes)?;
         receiver.finish().map(|_| ())
     };
-    let other_stamp = SnapshotId { stamp: Timestamp(1), ..id(9, 2) };
+    let other_timestamp = SnapshotId { timestamp: Timestamp(1), ..id(9, 2) };
     let elsewhere = Options { cluster_id: "d".to_owned(), ..options() };
     let length = bytes.len() as u64;
     for (options, id, bytes) in [
         (options(), id(9, 3), &bytes[..]),
         (options(), id(8, 2), &bytes[..]),
-        (options(), other_stamp, &bytes[..]),
+        (options(), other_timestamp, &bytes[..]),
         (elsewhere, id(9, 2), &bytes[..]),
         (options(), id(9, 2), &bytes[..bytes.len() - 1]),
         (options(), id(9, 2), &[]),

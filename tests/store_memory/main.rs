@@ -26,7 +26,7 @@ fn apply(machine: &mut StateMachine, command: Command) {
     let index = machine.applied_index() + 1;
     let write = Proposal::Single(Statement::in_first(Action::Command(command)));
     let mut bytes = encoding::encode(&write, 0);
-    encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, index);
+    encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, index);
     machine.apply_body(index, 1, encoding::decode(&bytes).expect("a valid entry"), &mut Vec::new());
 }
 

@@ -206,7 +206,10 @@ fn render_with(command: &Command, describe: fn(&[u8]) -> Result<String, DecodeEr
     let request = encoding::request_id(&command.0);
     match request.and_then(|request| Ok((request, describe(&command.0)?))) {
         Ok((request, text)) => {
-            format!("request=n{}.{}.{} {text}", request.server, request.incarnation, request.serial)
+            format!(
+                "request=n{}.{}.{} {text}",
+                request.server, request.incarnation, request.sequence
+            )
         }
         // Its bytes may hold a password hash.
         Err(error) if encoding::is_user_change(&command.0) => {

@@ -87,7 +87,7 @@ fn first_index(backup: &Header, path: &Path, expected: &ExpectedIdentity) -> Res
 
 /// A second attempt must write the same snapshot as the first, or it finds the directory occupied.
 fn index_of_interrupted_restore(backup: &Header, path: &Path, cluster: &str) -> Option<u64> {
-    let SnapshotId { last, stamp } = files::newest_snapshot(path, cluster).ok()?.newest?.id();
-    let is_same = (last.term, stamp) == (backup.id.last.term, backup.id.stamp);
+    let SnapshotId { last, timestamp } = files::newest_snapshot(path, cluster).ok()?.newest?.id();
+    let is_same = (last.term, timestamp) == (backup.id.last.term, backup.id.timestamp);
     (is_same && last.index > backup.id.last.index).then_some(last.index.0)
 }

@@ -114,7 +114,7 @@ impl Source {
         }
         state_file::replay(&mut self.state, &entry);
         drop(self.state.take_garbage());
-        self.header.id = SnapshotId { last: entry.id, stamp: entry.stamp };
+        self.header.id = SnapshotId { last: entry.id, timestamp: entry.timestamp };
     }
 
     /// Brings the header up to date, and checks the term if `until` has one.

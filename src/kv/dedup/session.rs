@@ -50,7 +50,10 @@ impl Sessions {
     /// Records an entry's request and returns whether to execute it. Returns true at most once per
     /// request id, and never for an old incarnation or a request that its gateway has abandoned.
     pub fn admit(&mut self, request: RequestId, low_water_mark: u64) -> bool {
-        assert!(low_water_mark <= request.serial, "a gateway waits for the request that it sends");
+        assert!(
+            low_water_mark <= request.sequence,
+            "a gateway waits for the request that it sends"
+        );
         let newest = GatewaySession::new(request.incarnation, low_water_mark);
         let session = self.servers.entry(request.server).or_insert_with(|| newest.clone());
         if request.incarnation < session.incarnation {
@@ -60,7 +63,7 @@ impl Sessions {
             *session = newest;
         }
         session.raise_low_water_mark(low_water_mark);
-        session.insert(request.serial)
+        session.insert(request.sequence)
     }
 
     /// Whether an entry with this id would be ignored. After installing a snapshot, a gateway
@@ -69,7 +72,7 @@ impl Sessions {
     pub fn contains(&self, request: RequestId) -> bool {
         self.servers.get(&request.server).is_some_and(|session| {
             request.incarnation < session.incarnation
-                || request.incarnation == session.incarnation && session.contains(request.serial)
+                || request.incarnation == session.incarnation && session.contains(request.sequence)
         })
     }
 
@@ -201,7 +204,7 @@ mod tests {
     use super::*;
 
     fn request(server: u32, incarnation: u64, sequence: u64) -> RequestId {
-        RequestId { server, incarnation, serial: sequence }
+        RequestId { server, incarnation, sequence }
     }
 
     /// S71: a resent INCR must not count twice, however late the duplicate arrives.

@@ -123,12 +123,14 @@ pub enum DecodeError {
         bytes: usize,
     },
     /// The header was never filled in, or holds numbers that no gateway writes.
-    #[error("invalid command header: sequence number {serial} with low-water mark {floor}")]
+    #[error(
+        "invalid command header: sequence number {sequence} with low-water mark {low_water_mark}"
+    )]
     Header {
         /// The sequence number in the header.
-        serial: u64,
+        sequence: u64,
         /// The low-water mark in the header.
-        floor: u64,
+        low_water_mark: u64,
     },
     /// The body is not a command, or was written by an incompatible version.
     #[error("the bytes after the header are not a command that this version knows")]
@@ -201,12 +203,12 @@ fn encode_body(revision: u64, body: &impl Serialize) -> ByteView {
 pub fn tag(command: &mut ByteView, request: RequestId, low_water_mark: u64) {
     let mut bytes = command.get_mut().expect("the buffer is not shared yet");
     assert!(bytes.len() >= HEADER_BYTES, "an encoded command has a header");
-    assert!(request.serial > 0, "sequence numbers start at 1; 0 marks an untagged command");
-    assert!(low_water_mark <= request.serial, "a gateway waits for the request that it tags");
+    assert!(request.sequence > 0, "sequence numbers start at 1; 0 marks an untagged command");
+    assert!(low_water_mark <= request.sequence, "a gateway waits for the request that it tags");
 
     bytes[0..4].copy_from_slice(&request.server.to_le_bytes());
     bytes[4..12].copy_from_slice(&request.incarnation.to_le_bytes());
-    bytes[12..20].copy_from_slice(&request.serial.to_le_bytes());
+    bytes[12..20].copy_from_slice(&request.sequence.to_le_bytes());
     bytes[20..28].copy_from_slice(&low_water_mark.to_le_bytes());
 }
 
@@ -366,7 +368,9 @@ pub(crate) fn describe_in_full(bytes: &[u8]) -> Result<String, DecodeError> {
 
 fn describe_with(bytes: &[u8], show: fn(&dyn Display) -> String) -> Result<String, DecodeError> {
     let (header, text) = match decode(&ByteView::new(bytes))? {
-        EntryBody::Control(_) => return Err(DecodeError::Header { serial: 0, floor: 0 }),
+        EntryBody::Control(_) => {
+            return Err(DecodeError::Header { sequence: 0, low_water_mark: 0 });
+        }
         EntryBody::UserChange(header, change) => (header, show(&change)),
         EntryBody::Proposal(header, proposal) => (header, show(&proposal)),
         EntryBody::Annotated(header, annotated) => (header, show(&annotated.proposal)),
@@ -436,15 +440,15 @@ fn decode_header(bytes: &[u8]) -> Result<(RequestId, u64), DecodeError> {
         u64::from_le_bytes(field)
     };
     let server = u32::from_le_bytes(bytes[0..4].try_into().expect("the slice is 4 bytes long"));
-    let request = RequestId { server, incarnation: u64_at(4), serial: u64_at(12) };
+    let request = RequestId { server, incarnation: u64_at(4), sequence: u64_at(12) };
     let low_water_mark = u64_at(20);
 
     // The session table adds one to sequence numbers, so `u64::MAX` is not a valid one.
     let is_valid =
-        request.serial > 0 && request.serial < u64::MAX && low_water_mark <= request.serial;
+        request.sequence > 0 && request.sequence < u64::MAX && low_water_mark <= request.sequence;
     if is_valid {
         Ok((request, low_water_mark))
     } else {
-        Err(DecodeError::Header { serial: request.serial, floor: low_water_mark })
+        Err(DecodeError::Header { sequence: request.sequence, low_water_mark })
     }
 }

@@ -147,7 +147,7 @@ pub struct RequestId {
     /// The server's incarnation: a durable counter incremented at each start.
     pub incarnation: u64,
     /// The sequence number of the write within the incarnation, starting at 1.
-    pub serial: u64,
+    pub sequence: u64,
 }
 
 impl Proposal {

@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn request(serial: u64) -> RequestId {
-    RequestId { server: 1, incarnation: 1, serial }
+fn request(sequence: u64) -> RequestId {
+    RequestId { server: 1, incarnation: 1, sequence }
 }
 
 fn tagged(request: RequestId, write: impl Into<Proposal>) -> ByteView {

@@ -80,7 +80,7 @@ fn a_thousand_replacements_leave_a_few_bytes_each() {
     for server in (2..).step_by(1000).take(1000) {
         apply(&mut machine, admit(server, Some(u64::MAX - u64::from(server)), "a:2"));
         let mut write = encoding::encode(&Command::Delete { keys: Vec::new() }.into(), 0);
-        encoding::tag(&mut write, RequestId { server, incarnation: 9, serial: 1 << 40 }, 1 << 39);
+        encoding::tag(&mut write, RequestId { server, incarnation: 9, sequence: 1 << 40 }, 1 << 39);
         machine.apply_encoded(machine.applied_index() + 1, 0, &write, &mut Vec::new());
     }
     assert_eq!(machine.cluster().roster().get(2).map(|it| it.server), Some(999_002));

@@ -44,9 +44,9 @@ fn populated(version: ClusterVersion) -> Server {
         let command = if sequence == 2 { increment("empty") } else { increment("number") };
         server.write(Proposal::once(bytes(client), sequence, command));
     }
-    for (server_number, serial) in [(2, 4), (2, 9), (2, 10), (3, 1)] {
+    for (server_number, sequence) in [(2, 4), (2, 9), (2, 10), (3, 1)] {
         let mut bytes = encoding::encode(&set("from", "afar").into(), 0);
-        let request = RequestId { server: server_number, incarnation: 5, serial };
+        let request = RequestId { server: server_number, incarnation: 5, sequence };
         encoding::tag(&mut bytes, request, 1);
         let index = server.machine.applied_index() + 1;
         server.apply(index, server.now_ms, &bytes);
@@ -66,7 +66,7 @@ fn a_restored_cluster_accepts_writes_from_first_incarnations() {
         new.reset_for_new_cluster(new.applied_index() + crate::config::limits::RESTORE_INDEX_GAP);
         for (mut machine, is_executed) in [(old.clone(), false), (new.clone(), true)] {
             let mut bytes = encoding::encode(&set("first", "write").into(), 0);
-            encoding::tag(&mut bytes, RequestId { server: 2, incarnation: 1, serial: 1 }, 1);
+            encoding::tag(&mut bytes, RequestId { server: 2, incarnation: 1, sequence: 1 }, 1);
             let index = machine.applied_index() + 1;
             let applied = machine.apply_encoded(index, machine.clock_ms(), &bytes, &mut Vec::new());
             assert_eq!(applied.reply.is_some(), is_executed);
@@ -77,7 +77,7 @@ fn a_restored_cluster_accepts_writes_from_first_incarnations() {
         let mut again = new.clone();
         let once = Proposal::once(bytes("ana"), 3, increment("number"));
         let mut encoded = encoding::encode(&once, 0);
-        encoding::tag(&mut encoded, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+        encoding::tag(&mut encoded, RequestId { server: 1, incarnation: 1, sequence: 1 }, 1);
         let index = again.applied_index() + 1;
         let repeated = again.apply_encoded(index, again.clock_ms(), &encoded, &mut Vec::new());
         assert_eq!(repeated.reply, Some(Reply::Integer(44)), "the reply is cached");
@@ -136,7 +136,7 @@ fn a_retry_after_a_snapshot_is_executed_once() {
         let once = Proposal::once(bytes("ana"), 1, increment("n"));
         assert_eq!(server.write(once.clone()), Reply::Integer(1));
         let mut duplicate = encoding::encode(&increment("n").into(), 0);
-        encoding::tag(&mut duplicate, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+        encoding::tag(&mut duplicate, RequestId { server: 1, incarnation: 1, sequence: 1 }, 1);
 
         server.machine = round_trip(&server.machine);
         assert_eq!(server.apply(2, 2, &duplicate).reply, None);
@@ -386,11 +386,11 @@ proptest! {
                 restored = Some(copy);
             }
             timestamp_ms += step_ms;
-            let (server, incarnation, serial, low_water_mark) = numbers;
+            let (server, incarnation, sequence, low_water_mark) = numbers;
             let encoded = write.map(|write| {
                 let mut bytes = encoding::encode(&write, 0);
-                let request = RequestId { server, incarnation, serial };
-                encoding::tag(&mut bytes, request, low_water_mark.min(serial));
+                let request = RequestId { server, incarnation, sequence };
+                encoding::tag(&mut bytes, request, low_water_mark.min(sequence));
                 bytes
             });
             let apply = |machine: &mut StateMachine| {
@@ -463,7 +463,7 @@ fn a_mutated_snapshot_is_rejected_or_consistent() {
             for command in [increment("number"), delete("key 15"), Command::Flush] {
                 let index = server.machine.applied_index() + 1;
                 let mut encoded = encoding::encode(&command.into(), 0);
-                let request = RequestId { server: 9, incarnation: 1, serial: index };
+                let request = RequestId { server: 9, incarnation: 1, sequence: index };
                 encoding::tag(&mut encoded, request, 1);
                 server.apply(index, server.now_ms, &encoded);
             }

@@ -57,8 +57,8 @@ fn delete_users(names: &[&str]) -> UserChange {
     UserChange::Delete { names: names.iter().map(|name| bytes(name)).collect() }
 }
 
-fn tagged(mut command: ByteView, serial: u64) -> ByteView {
-    encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, serial }, 1);
+fn tagged(mut command: ByteView, sequence: u64) -> ByteView {
+    encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, sequence }, 1);
     command
 }
 
@@ -231,9 +231,9 @@ fn a_change_below_version_6_is_not_executed() {
 #[test]
 fn duplicates_are_ignored_by_the_state_machine_and_by_a_restart() {
     let change =
-        |text, serial| tagged(encoding::encode_user_change(&set_user("a", text), 0), serial);
+        |text, sequence| tagged(encoding::encode_user_change(&set_user("a", text), 0), sequence);
     let mut next_incarnation = encoding::encode(&set("k", "1").into(), 0);
-    encoding::tag(&mut next_incarnation, RequestId { server: 1, incarnation: 2, serial: 1 }, 1);
+    encoding::tag(&mut next_incarnation, RequestId { server: 1, incarnation: 2, sequence: 1 }, 1);
     let log = [
         encoding::encode_control(&Control::RaiseVersion(ClusterVersion::V6)),
         change("+get", 1),

@@ -84,7 +84,7 @@ pub fn is_majority(members: &Membership, holds: impl Fn(ServerId) -> bool) -> bo
 
 impl History {
     pub fn new(members: Membership) -> History {
-        let entry = Entry { id: EntryId::ZERO, stamp: Timestamp(0), payload: Payload::Noop };
+        let entry = Entry { id: EntryId::ZERO, timestamp: Timestamp(0), payload: Payload::Noop };
         let start = Original { entry, previous: EntryId::ZERO, members };
         let entries = BTreeMap::from([(EntryId::ZERO, start)]);
         History { entries, committed: vec![Term::ZERO], ..History::default() }

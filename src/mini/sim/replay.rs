@@ -109,7 +109,7 @@ pub fn kind(message: &Message) -> &'static str {
         Message::InstallSnapshot(_) => "InstallSnapshot",
         Message::InstallSnapshotReply(_) => "InstallSnapshotReply",
         Message::TimeoutNow(_) => "TimeoutNow",
-        Message::Settled(_) => "FullyReplicated",
+        Message::FullyReplicated(_) => "FullyReplicated",
     }
 }
 
@@ -131,7 +131,7 @@ fn arguments(message: &Message) -> String {
             format!("snapshot={} offset={} bytes={}", it.snapshot, it.offset_bytes, it.length_bytes)
         }
         Message::InstallSnapshotReply(it) => format!("stored={} bytes", it.stored_bytes),
-        Message::Settled(it) => format!("index={}", it.index),
+        Message::FullyReplicated(it) => format!("index={}", it.index),
         Message::TransferVote(_) | Message::TimeoutNow(_) => "transfer".to_owned(),
     }
 }

@@ -56,7 +56,7 @@ pub struct Observer {
     /// The step in which each follower sent the newest of the replies that have arrived.
     replied_in: BTreeMap<ServerId, u32>,
     /// The highest heartbeat sequence number sent.
-    round_sent: u64,
+    sent_seq: u64,
 }
 
 /// Checks how an input has changed a server's state.
@@ -341,7 +341,7 @@ pub fn check_output(server: &mut Server, input: &Input, sent: &[Packet]) -> Chec
     ensure!(new.is_leader() || observer.reads.is_empty(), READS_END,
         blame "fail_reads become_follower has_local_read", "a read waits at the deposed {id}");
     if observer.reads.keys().next() == Some(&input.step.number) {
-        ensure!(raft.awaited_heartbeat_seq().is_none_or(|it| it.0 > observer.round_sent), READS,
+        ensure!(raft.awaited_heartbeat_seq().is_none_or(|it| it.0 > observer.sent_seq), READS,
             blame "request_read_for", "a read at {id} waits for a heartbeat that preceded it");
     }
     for peer in new.peers.iter().filter(|it| it.snapshot.is_some()) {
@@ -354,9 +354,9 @@ pub fn check_output(server: &mut Server, input: &Input, sent: &[Packet]) -> Chec
         let (prev, is_match) = (request.prev, input.old.has(request.prev));
         let is_answer = |it: &Packet| {
             matches!(&it.message, Message::AppendEntriesReply(reply)
-            if reply.round == request.round && reply.mismatch.is_none() == is_match)
+            if reply.heartbeat_seq == request.heartbeat_seq && reply.mismatch.is_none() == is_match)
         };
-        let needs_answer = request.term == new.term && (request.round.0 > 0 || !is_match);
+        let needs_answer = request.term == new.term && (request.heartbeat_seq.0 > 0 || !is_match);
         ensure!(!needs_answer || sent.iter().any(is_answer), ACKS,
             blame "handle_append_entries reject_append", at prev, "{id} does not {} a request \
             whose previous entry is {prev}", if is_match { "acknowledge" } else { "reject" });
@@ -399,7 +399,7 @@ fn check_message(server: &mut Server, input: &Input, packet: &Packet, later: &[P
                 "{id} acknowledges entry {entry}, which it has not compared with its leader's");
         }
         (Message::AppendEntries(request), _) => {
-            server.observer.round_sent = server.observer.round_sent.max(request.round.0);
+            server.observer.sent_seq = server.observer.sent_seq.max(request.heartbeat_seq.0);
             let is_own = view.has(request.prev) && request.leader_commit == view.commit_index;
             let peers = server.raft.status().peers;
             let peer = peers.iter().find(|it| it.id == *to && it.snapshot.is_none());

@@ -66,7 +66,7 @@ fn log_lines(node: &Node, from: u64, count: usize) -> Vec<String> {
     let line = |(is_clock, entry): (bool, Entry)| {
         let text = describe_payload(&entry, is_clock, &mut decoded_bytes);
         let state = if entry.id.index <= commit_index { "" } else { " (not committed)" };
-        format!("{} {} {}ms {text}{state}", entry.id.index, entry.id.term, entry.stamp.0)
+        format!("{} {} {}ms {text}{state}", entry.id.index, entry.id.term, entry.timestamp.0)
     };
     entries.into_iter().map(line).collect()
 }

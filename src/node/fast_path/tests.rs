@@ -19,7 +19,7 @@ fn only_a_few_short_tasks_are_executed_inline() {
     let batch =
         |task: &Task, count| ApplyBatch { tasks: vec![task.clone(); count], ..Default::default() };
     let entry = Task::Apply(
-        Entry { id: EntryId::ZERO, stamp: Timestamp(0), payload: Payload::Noop }.into(),
+        Entry { id: EntryId::ZERO, timestamp: Timestamp(0), payload: Payload::Noop }.into(),
     );
     let read = |query| {
         Task::Query(PendingRead {
@@ -33,9 +33,9 @@ fn only_a_few_short_tasks_are_executed_inline() {
     let pairs = vec![("key".into(), vec![0; 1000].into())];
     let set = Statement::in_first(Action::Command(Command::SetMany { pairs, if_absent: false }));
     let mut bytes = encoding::encode(&Proposal::Single(set), 0);
-    encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+    encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: 1 }, 1);
     let payload = Payload::Command(crate::raft::types::Command(bytes));
-    let entry = Entry { id: EntryId::ZERO, stamp: Timestamp(0), payload };
+    let entry = Entry { id: EntryId::ZERO, timestamp: Timestamp(0), payload };
     let (count, entry) = (INLINE_ENTRY_BYTES_MAX / entry.bytes(), Task::Apply(entry.into()));
     assert!(is_small(&batch(&entry, count)));
     assert!(!is_small(&batch(&entry, count + 1)));
@@ -48,7 +48,7 @@ fn only_a_few_short_tasks_are_executed_inline() {
 fn leader_with_pending_chunk() -> Server {
     let recovered = Recovered {
         hard_state: HardState { current_term: Term(1), voted_for: None },
-        snapshot: SnapshotId { last: EntryId::new(Term(1), Index(10)), stamp: Timestamp(5) },
+        snapshot: SnapshotId { last: EntryId::new(Term(1), Index(10)), timestamp: Timestamp(5) },
         snapshot_bytes: 900,
         entries: Vec::new(),
     };

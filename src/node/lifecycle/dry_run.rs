@@ -118,7 +118,7 @@ fn has_stored_password(config: &ServerConfig) -> Option<bool> {
     let options = identity.journal_options(0);
     let (log, report) = recovery::inspect(&open(JOURNAL)?, &options, found.id(), &mut |_| {});
     let commands = log.entries.iter().filter_map(|entry| match &entry.payload {
-        Payload::Command(command) => Some((entry.id.index.0, entry.stamp.0, &command.0[..])),
+        Payload::Command(command) => Some((entry.id.index.0, entry.timestamp.0, &command.0[..])),
         _ => None,
     });
     let is_protected = state.users_after(commands).was_ever_protected();

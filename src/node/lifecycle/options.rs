@@ -59,7 +59,7 @@ fn snapshot_options(config: &ServerConfig, plan: &MemoryPlan) -> raft::SnapshotO
         retry_ticks: limits::SNAPSHOT_RETRY_MS / TICK_MS,
         tail_bytes: log.tail_bytes,
         // A FEED reads its changes a moment after they were applied.
-        settled_tail_bytes: log.tail_bytes.max(feed_tail_bytes),
+        fully_replicated_tail_bytes: log.tail_bytes.max(feed_tail_bytes),
         forget_entries_max: limits::COMPACTION_STEP_ENTRIES,
         catch_up_bytes_max: plan.bytes(Pool::Log).min(limits::LOG_CATCH_UP_BYTES_MAX),
         chunk_bytes: limits::SNAPSHOT_CHUNK_BYTES,

@@ -392,7 +392,7 @@ fn declare_restore(directory: &DataDirectory, server: &mut Server, machine: &Sta
     let identity = directory.identity();
     let Some(origin) = &identity.restored else { return };
     let offset_ms = machine.cluster().time_offset_ms().unwrap_or(0);
-    let unix_ms = origin.snapshot.stamp.0.saturating_add_signed(offset_ms);
+    let unix_ms = origin.snapshot.timestamp.0.saturating_add_signed(offset_ms);
     let is_replaced = replaces_cluster(&identity.cluster_id);
     server.set_restored(origin.snapshot.last.index, Backup { unix_ms, is_replaced });
 }

@@ -15,7 +15,7 @@ pub(crate) fn log_event(id: ServerId, event: &Event, is_anyone_stopping: &dyn Fn
     }
     let level = match event {
         Event::SteppedDown { reason: StepDownReason::NoMajority, .. }
-        | Event::HandoverFailed { .. }
+        | Event::TransferFailed { .. }
             if is_anyone_stopping() =>
         {
             Level::Info
@@ -51,13 +51,13 @@ fn level(event: &Event) -> Level {
         | Event::SnapshotSaved { .. }
         | Event::SendsSnapshot { .. }
         | Event::SnapshotInstalled { .. }
-        | Event::HandsOver { .. }
+        | Event::TransferStarted { .. }
         | Event::Joins { .. }
-        | Event::MembersAre { .. } => Level::Info,
+        | Event::MembershipChanged { .. } => Level::Info,
         Event::SteppedDown { .. }
-        | Event::HandoverFailed { .. }
-        | Event::LacksVouched { .. }
-        | Event::LacksSettled { .. }
+        | Event::TransferFailed { .. }
+        | Event::LacksAcknowledged { .. }
+        | Event::LacksFullyReplicated { .. }
         | Event::IgnoredStranger { .. } => Level::Warn,
         Event::BecamePreCandidate { .. }
         | Event::Voted { .. }

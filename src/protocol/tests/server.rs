@@ -117,7 +117,7 @@ impl Server {
     fn propose(&mut self, proposal: Proposal) -> Reply {
         let index = self.machine.applied_index() + 1;
         let mut bytes = encoding::encode(&proposal, 0);
-        let id = RequestId { server: 1, incarnation: 1, serial: index };
+        let id = RequestId { server: 1, incarnation: 1, sequence: index };
         encoding::tag(&mut bytes, id, index);
         let applied = self.machine.apply_encoded(index, 0, &bytes, &mut Vec::new());
         let mut reply = applied.reply.expect("every sequence number is new");

@@ -80,7 +80,7 @@ impl Raft {
             return Ok(());
         }
         space.refused_bytes = space.refused_bytes.max(entry_bytes);
-        Err(Refused::NoRoom { room_bytes: space.free_bytes })
+        Err(Refused::NoSpace { free_bytes: space.free_bytes })
     }
 
     /// The last index up to which the log fits on the disk.

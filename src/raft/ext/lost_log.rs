@@ -18,7 +18,7 @@ impl Raft {
         if answers_probe && rejected == progress.match_index {
             // This is safe, because a lower `match_index` can only delay a commit.
             progress.match_index = Index::ZERO;
-            self.record(Event::LacksVouched { follower, last: rejected });
+            self.record(Event::LacksAcknowledged { follower, last: rejected });
         }
     }
 

@@ -45,9 +45,9 @@ impl Raft {
             seq_at_last_tick: leader.seq_needed_by_reads(),
         };
         // The followers that were contacted may be down, so try all of them.
-        if leader.reads.front().is_some_and(|read| read.round <= last.seq_at_last_tick) {
+        if leader.reads.front().is_some_and(|read| read.heartbeat_seq <= last.seq_at_last_tick) {
             for progress in leader.progress.values_mut() {
-                progress.echo_due = true;
+                progress.ack_due = true;
             }
         }
     }
@@ -61,7 +61,7 @@ impl Raft {
         // are streaming, and the lowest id.
         let rank = |server: ServerId| {
             let progress = &leader.progress[&server];
-            let ack = (progress.round_echoed, Reverse(progress.echoed_after));
+            let ack = (progress.acked_seq, Reverse(progress.acked_after));
             (self.is_connected(server), ack, progress.mode == Mode::Stream, Reverse(server))
         };
         let is_preferred = |server| server == self.id || rank(server) > rank(follower);

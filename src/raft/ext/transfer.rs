@@ -42,11 +42,11 @@ impl Raft {
                 && progress.heard_ago_ticks <= self.options.election_min_ticks
         });
         let best = eligible.max_by_key(|(peer, it)| (self.is_connected(**peer), it.match_index));
-        let Some((&successor, _)) = best else { return Err(Refused::NobodyIsReady) };
+        let Some((&successor, _)) = best else { return Err(Refused::NoSuccessor) };
         if let Role::Leader(leader) = &mut self.role {
             leader.transfer = Some(Transfer { successor, elapsed_ticks: 0, is_due: true });
         }
-        self.record(Event::HandsOver { successor });
+        self.record(Event::TransferStarted { successor });
         Ok(successor)
     }
 
@@ -75,7 +75,7 @@ impl Raft {
         if transfer.elapsed_ticks > self.options.election_max_ticks {
             let successor = transfer.successor;
             leader.transfer = None;
-            self.record(Event::HandoverFailed { successor });
+            self.record(Event::TransferFailed { successor });
         }
     }
 

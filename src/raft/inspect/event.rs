@@ -85,14 +85,14 @@ pub enum Event {
     },
     /// A follower has lost entries that it acknowledged. A long-delayed rejection can look the
     /// same.
-    LacksVouched {
+    LacksAcknowledged {
         /// The follower.
         follower: ServerId,
         /// The last entry that it acknowledged.
         last: Index,
     },
     /// A follower appears to lack entries that were fully replicated. The leader probes it.
-    LacksSettled {
+    LacksFullyReplicated {
         /// The follower.
         follower: ServerId,
         /// The last entry that the leader has compacted.
@@ -131,12 +131,12 @@ pub enum Event {
         suffix_kept: bool,
     },
     /// Started a leadership transfer.
-    HandsOver {
+    TransferStarted {
         /// The intended leader.
         successor: ServerId,
     },
     /// A leadership transfer timed out, and the leader stays.
-    HandoverFailed {
+    TransferFailed {
         /// The intended leader.
         successor: ServerId,
     },
@@ -146,7 +146,7 @@ pub enum Event {
         server: ServerId,
     },
     /// The membership in the log has changed.
-    MembersAre {
+    MembershipChanged {
         /// The voters from now on.
         members: Membership,
         /// The index at which it takes effect.
@@ -211,12 +211,12 @@ impl fmt::Display for Event {
             Event::Mismatched { follower, prev, next } => {
                 write!(out, "backs up follower={follower} mismatch={prev} next={next}")
             }
-            Event::LacksVouched { follower, last } => write!(
+            Event::LacksAcknowledged { follower, last } => write!(
                 out,
                 "follower={follower} lacks entries up to index={last} that it had acknowledged: if \
                  it runs an old copy of its data, stop it and replace it"
             ),
-            Event::LacksSettled { follower, last } => {
+            Event::LacksFullyReplicated { follower, last } => {
                 write!(
                     out,
                     "follower={follower} has lost fully replicated entries up to index={last}"
@@ -232,12 +232,14 @@ impl fmt::Display for Event {
             Event::SnapshotInstalled { snapshot, bytes, suffix_kept } => {
                 write!(out, "installed snapshot={snapshot} bytes={bytes} suffix_kept={suffix_kept}")
             }
-            Event::HandsOver { successor } => write!(out, "transfers leadership to={successor}"),
-            Event::HandoverFailed { successor } => {
+            Event::TransferStarted { successor } => {
+                write!(out, "transfers leadership to={successor}")
+            }
+            Event::TransferFailed { successor } => {
                 write!(out, "still leads: transfer to={successor} timed out")
             }
             Event::Joins { server } => write!(out, "adds learner server={server}"),
-            Event::MembersAre { members, index } => {
+            Event::MembershipChanged { members, index } => {
                 write!(out, "the members are {members} index={index}")
             }
             Event::IgnoredStranger { from } => {

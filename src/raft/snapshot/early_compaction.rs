@@ -42,7 +42,8 @@ impl Raft {
             return;
         }
         let done = self.last_applied.min(self.durable.index());
-        let before_tail = self.log.index_before(done, self.options.snapshots.settled_tail_bytes);
+        let tail_bytes = self.options.snapshots.fully_replicated_tail_bytes;
+        let before_tail = self.log.index_before(done, tail_bytes);
         let target = before_tail.min(self.snapshots.fully_replicated);
         self.snapshots.compact_to = self.snapshots.compact_to.max(target);
     }
@@ -51,9 +52,10 @@ impl Raft {
     pub(super) fn can_compact_early(&self) -> bool {
         let done = self.last_applied.min(self.durable.index());
         let first = self.log.base().index.next();
+        let tail_bytes = self.options.snapshots.fully_replicated_tail_bytes;
         !self.has_follower_catching_up()
             && first <= done
-            && self.log.bytes_between(first, done) >= self.options.snapshots.settled_tail_bytes
+            && self.log.bytes_between(first, done) >= tail_bytes
             && self.fully_replicated_index() >= first
     }
 
@@ -95,11 +97,11 @@ impl Raft {
         to: ServerId,
     ) -> Option<FullyReplicated> {
         let (term, index) = (self.current_term, self.snapshots.fully_replicated);
-        let is_enabled = self.options.snapshots.settled_tail_bytes < u64::MAX;
+        let is_enabled = self.options.snapshots.fully_replicated_tail_bytes < u64::MAX;
         let progress = self.progress_mut(to)?;
-        let is_due = is_enabled && progress.beat_due && index > progress.settled_sent;
+        let is_due = is_enabled && progress.beat_due && index > progress.fully_replicated_sent;
         is_due.then(|| {
-            progress.settled_sent = index;
+            progress.fully_replicated_sent = index;
             FullyReplicated { term, index }
         })
     }

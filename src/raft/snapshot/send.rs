@@ -99,7 +99,7 @@ impl Raft {
                 // lacks them, it rejects the probe and `ext::lost_log` takes over.
                 progress.probe_forward(base.next());
                 if !leader.read_replicas.contains(&follower) {
-                    self.events.push(Event::LacksSettled { follower, last: base });
+                    self.events.push(Event::LacksFullyReplicated { follower, last: base });
                 }
             }
         }

@@ -64,7 +64,7 @@ impl Harness {
         match request.encode(0, Default::default()).kind {
             RequestKind::Write(Command(mut command)) => {
                 let index = self.machine.applied_index() + 1;
-                let id = RequestId { server: 1, incarnation: 1, serial: index };
+                let id = RequestId { server: 1, incarnation: 1, sequence: index };
                 encoding::tag(&mut command, id, index);
                 let body = encoding::decode_committed(index, &command);
                 let applied =

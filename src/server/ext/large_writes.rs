@@ -189,7 +189,7 @@ impl Server {
         let Cause::Core(refusal) = &blocked.cause else { return false };
         match refusal {
             Refused::TooMuchUncommitted { .. } | Refused::TooMuchUnapplied { .. } => true,
-            Refused::NoRoom { .. } => {
+            Refused::NoSpace { .. } => {
                 let overhead_bytes = Entry::OVERHEAD_BYTES + WRITE_OVERHEAD_BYTES as usize;
                 self.gateway.fits_on_disk(blocked.bytes + overhead_bytes)
             }

@@ -67,12 +67,12 @@ impl Server {
         let mut options = self.snapshot_options.clone();
         options.catch_up_bytes_max = options.catch_up_bytes_max.max(catch_up_bytes);
         options.tail_bytes = options.tail_bytes.max(tail_bytes);
-        options.settled_tail_bytes = options.settled_tail_bytes.max(tail_bytes);
+        options.fully_replicated_tail_bytes = options.fully_replicated_tail_bytes.max(tail_bytes);
 
         // Only a snapshot frees the entries that an absent voter lacks. So the unscaled thresholds
         // still limit the log in memory, unless memory is spare.
         let log = self.raft.log();
-        let before_tail = log.index_before(log.last_index(), options.settled_tail_bytes);
+        let before_tail = log.index_before(log.last_index(), options.fully_replicated_tail_bytes);
         let is_short = log.bytes_between(log.base().index, before_tail) < options.log_bytes_max
             && before_tail.0 - log.base().index.0 < options.log_entries_max;
         // A second snapshot must not start only because the first has yet to free its entries.
@@ -194,7 +194,7 @@ impl Restart {
 
     fn apply(&mut self, entry: Entry, machine: &mut StateMachine, observer: &mut impl Observer) {
         self.kept_bytes -= entry.bytes() as u64;
-        self.recovered.snapshot = SnapshotId { last: entry.id, stamp: entry.stamp };
+        self.recovered.snapshot = SnapshotId { last: entry.id, timestamp: entry.timestamp };
         self.applied_bytes += entry.bytes() as u64;
         if let Payload::Membership(members) = &entry.payload {
             self.membership = members.clone();

@@ -123,7 +123,7 @@ impl Server {
     /// Servers that have forgotten a term may use it again, for other entries with the same ids.
     fn differs(&self, entry: &Entry) -> bool {
         let ours = self.raft.log().entry_at(entry.id.index);
-        self.contradicts(entry.id) || ours.is_some_and(|ours| ours.stamp != entry.stamp)
+        self.contradicts(entry.id) || ours.is_some_and(|ours| ours.timestamp != entry.timestamp)
     }
 
     /// Adds the first entry of this leader's term to a batch that carries part of a snapshot.

@@ -45,7 +45,9 @@ impl Server {
         let indexes = log.base().index.next().0..=log.last_index().0;
         let entries = indexes.filter_map(|index| log.entry_at(Index(index)));
         let commands = entries.filter_map(|entry| match &entry.payload {
-            Payload::Command(command) => Some((entry.id.index.0, entry.stamp.0, &command.0[..])),
+            Payload::Command(command) => {
+                Some((entry.id.index.0, entry.timestamp.0, &command.0[..]))
+            }
             Payload::Noop | Payload::Membership(_) => None,
         });
         let users = machine.users_after(commands);

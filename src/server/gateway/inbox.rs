@@ -57,14 +57,14 @@ impl Gateway {
     /// slow cluster slower by filling the log with copies of writes that are waiting to commit.
     pub fn has_appended(&self, from: ServerId, request: RequestId) -> bool {
         self.inboxes.get(&from).is_some_and(|inbox| {
-            inbox.incarnation == request.incarnation && request.serial <= inbox.appended
+            inbox.incarnation == request.incarnation && request.sequence <= inbox.appended
         })
     }
 
     /// Records that the core has appended a forwarded write.
     pub fn appended(&mut self, from: ServerId, request: RequestId) {
         if let Some(inbox) = self.inboxes.get_mut(&from) {
-            inbox.appended = inbox.appended.max(request.serial);
+            inbox.appended = inbox.appended.max(request.sequence);
         }
     }
 

@@ -226,8 +226,8 @@ impl Gateway {
     pub fn read_confirmed(&mut self, number: u64, read_index: Index) {
         match self.reads.requesters.remove(&number) {
             // A peer's request may have been sent long ago, so it does not confirm our own reads.
-            Some((requester, question)) => {
-                self.send(requester, PeerMessage::ReadAnswer { question, read_index });
+            Some((requester, request)) => {
+                self.send(requester, PeerMessage::ReadIndexReply { request, read_index });
             }
             None => self.confirm(number, read_index),
         }
@@ -235,8 +235,8 @@ impl Gateway {
 
     /// The local core could not confirm a ReadIndex request, because it is not the leader.
     pub fn read_failed(&mut self, number: u64) {
-        if let Some((requester, question)) = self.reads.requesters.remove(&number) {
-            self.send(requester, PeerMessage::ReadRefused { question });
+        if let Some((requester, request)) = self.reads.requesters.remove(&number) {
+            self.send(requester, PeerMessage::ReadRefused { request });
         }
         if let Some(reads) = self.reads.in_flight.remove(&number) {
             coverage::reached(Branch::OwnReadFailed);
@@ -245,16 +245,16 @@ impl Gateway {
     }
 
     pub(super) fn take_read_request(&mut self) -> Option<PeerMessage> {
-        let serial = self.reads.start_request()?;
-        let question = ReadRequestId { incarnation: self.incarnation, serial };
-        Some(PeerMessage::ReadQuestion { question })
+        let sequence = self.reads.start_request()?;
+        let request = ReadRequestId { incarnation: self.incarnation, sequence };
+        Some(PeerMessage::ReadIndexRequest { request })
     }
 
     /// Handles the leader's reply to a ReadIndex request. Every incarnation reuses the same
     /// numbers, so a reply to an earlier one is ignored.
-    pub fn handle_read_answer(&mut self, request: ReadRequestId, read_index: Index) {
+    pub fn handle_read_index_reply(&mut self, request: ReadRequestId, read_index: Index) {
         if request.incarnation == self.incarnation {
-            self.confirm(request.serial, read_index);
+            self.confirm(request.sequence, read_index);
         }
     }
 
@@ -263,7 +263,7 @@ impl Gateway {
         if request.incarnation != self.incarnation {
             return;
         }
-        if self.reads.in_flight.range(..=request.serial).next().is_some() {
+        if self.reads.in_flight.range(..=request.sequence).next().is_some() {
             coverage::reached(Branch::ReadRefused);
             self.reads.resend(self.now);
             self.reads.backoff_until = Some(self.now + self.options.backoff_ticks);

@@ -70,7 +70,7 @@ impl Writes {
         self.last_sequence += 1;
         let sequence = self.last_sequence;
         let low_water_mark = self.started.first_key().unwrap_or(sequence);
-        let request = RequestId { server: server.0, incarnation, serial: sequence };
+        let request = RequestId { server: server.0, incarnation, sequence };
         encoding::tag(&mut command.0, request, low_water_mark);
         self.large_bytes += large_bytes(&command);
         let write =
@@ -286,7 +286,7 @@ impl Gateway {
         let Some(&PendingWrite { client, .. }) = self.pending_write(request) else {
             return Vec::new();
         };
-        let reads = self.writes.take_reads(request.serial).into_iter();
+        let reads = self.writes.take_reads(request.sequence).into_iter();
         let state = self.clients.get(&client);
         reads
             .filter(|(slot, _)| state.is_some_and(|it| it.pending.get(*slot).is_some()))
@@ -311,7 +311,7 @@ impl Gateway {
         }
         self.answer(client, slot, Answer::Done(reply));
         // An abandoned write was answered earlier, so `answer` has not removed it.
-        self.writes.remove(request.serial);
+        self.writes.remove(request.sequence);
         if !self.backpressure.turns.is_empty() {
             self.admit_waiting(); // ext::backpressure
         }
@@ -322,7 +322,7 @@ impl Gateway {
     pub fn restored(&mut self, is_covered: impl Fn(RequestId) -> bool) {
         let (server, incarnation) = (self.id.0, self.incarnation);
         let covered: Vec<_> = (self.writes.started.iter())
-            .filter(|&(serial, _)| is_covered(RequestId { server, incarnation, serial }))
+            .filter(|&(sequence, _)| is_covered(RequestId { server, incarnation, sequence }))
             .map(|(sequence, write)| (sequence, write.client, write.slot))
             .collect();
         if !covered.is_empty() {
@@ -351,6 +351,6 @@ impl Gateway {
 
     fn pending_write(&self, request: RequestId) -> Option<&PendingWrite> {
         let is_ours = (request.server, request.incarnation) == (self.id.0, self.incarnation);
-        if is_ours { self.writes.started.get(request.serial) } else { None }
+        if is_ours { self.writes.started.get(request.sequence) } else { None }
     }
 }

@@ -31,8 +31,8 @@ fn a_proposed_write_is_unknown_at_the_deadline() {
     let mut gateway = leaderless();
     gateway.observe_leader(Some(US), Term(1));
     submit(&mut gateway, ALICE, 0, vec![increment(), increment()]);
-    let (serial, _) = gateway.next_proposal().expect("we lead");
-    gateway.proposed(serial);
+    let (sequence, _) = gateway.next_proposal().expect("we lead");
+    gateway.proposed(sequence);
     ticks(&mut gateway, options().deadline_ticks);
     let busy = Answer::Refused(Refusal::NotInTime);
     assert_eq!(answers(&mut gateway), [(0, Answer::Unknown), (1, busy)]);

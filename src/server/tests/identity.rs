@@ -18,19 +18,19 @@ fn id(term: u64, index: u64) -> EntryId {
 }
 
 fn entry(id: EntryId, payload: Payload) -> Entry {
-    Entry { id, stamp: Timestamp(1), payload }
+    Entry { id, timestamp: Timestamp(1), payload }
 }
 
-/// An INCR with the request ID of our write number `serial`.
-fn like_ours(serial: u64) -> Payload {
+/// An INCR with the request ID of our write number `sequence`.
+fn like_ours(sequence: u64) -> Payload {
     let mut command = command_of(increment());
-    encoding::tag(&mut command.0, ours(serial), serial);
+    encoding::tag(&mut command.0, ours(sequence), sequence);
     Payload::Command(command)
 }
 
 fn append(to: &mut Server, term: u64, prev: EntryId, commit: u64, entries: Vec<Entry>) {
-    let (term, leader_commit, round) = (Term(term), Index(commit), HeartbeatSeq(0));
-    let request = AppendEntries { term, prev, leader_commit, round, entries };
+    let (term, leader_commit, heartbeat_seq) = (Term(term), Index(commit), HeartbeatSeq(0));
+    let request = AppendEntries { term, prev, leader_commit, heartbeat_seq, entries };
     to.receive(
         LEADER,
         MessageBatch { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() },
@@ -70,7 +70,7 @@ fn an_id_with_a_session_from_before_the_upgrade_is_retired_unless_its_log_is_int
         term: Term(1),
         prev: EntryId::ZERO,
         leader_commit: Index(1),
-        round: HeartbeatSeq(0),
+        heartbeat_seq: HeartbeatSeq(0),
         entries: vec![entry(id(1, 1), members)],
     };
     server.receive(

@@ -66,7 +66,7 @@ fn large_requests_take_turns_while_small_ones_pass() {
 /// Has the follower `LEADER` forward its write number `part + 1`.
 fn forward(leader: &mut Server, part: u64, request: Request) {
     let mut command = command_of(request);
-    let id = RequestId { server: LEADER.0, incarnation: 1, serial: part + 1 };
+    let id = RequestId { server: LEADER.0, incarnation: 1, sequence: part + 1 };
     encoding::tag(&mut command.0, id, 1);
     let commands = vec![command];
     let gateway = vec![PeerMessage::Forward { incarnation: 1, attempt: 1, part, commands }];
@@ -85,7 +85,8 @@ fn commit(leader: &mut Server, machine: &mut StateMachine) -> Vec<usize> {
 
 fn acknowledge(leader: &mut Server, follower: ServerId) {
     let (term, match_index) = (leader.raft().current_term(), leader.raft().log().last_index());
-    let reply = AppendEntriesReply { term, round: HeartbeatSeq(0), match_index, mismatch: None };
+    let reply =
+        AppendEntriesReply { term, heartbeat_seq: HeartbeatSeq(0), match_index, mismatch: None };
     let raft = vec![Message::AppendEntriesReply(reply)];
     leader.receive(follower, MessageBatch { raft, gateway: Vec::new() });
 }

@@ -131,9 +131,9 @@ fn the_end_of_an_earlier_lease_does_not_end_the_wait_after_a_restart() {
     let repeated = AppendEntries {
         term,
         prev: EntryId::new(term, Index(1)),
-        entries: vec![Entry { id: EntryId::new(term, Index(2)), stamp: Timestamp(1), payload }],
+        entries: vec![Entry { id: EntryId::new(term, Index(2)), timestamp: Timestamp(1), payload }],
         leader_commit: Index::ZERO,
-        round: HeartbeatSeq(0),
+        heartbeat_seq: HeartbeatSeq(0),
     };
     let raft = vec![Message::AppendEntries(repeated)];
     server.receive(leader, MessageBatch { raft, gateway: Vec::new() });

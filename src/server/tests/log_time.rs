@@ -88,9 +88,9 @@ fn a_timestamp_is_not_older_than_its_request() {
 /// The new leader's own clock does not matter.
 #[test]
 fn log_time_continues_from_the_last_timestamp_in_the_log() {
-    let entry = |index, stamp| types::Entry {
+    let entry = |index, timestamp| types::Entry {
         id: types::EntryId::new(Term(1), Index(index)),
-        stamp: Timestamp(stamp),
+        timestamp: Timestamp(timestamp),
         payload: types::Payload::Noop,
     };
     let hard_state = types::HardState { current_term: Term(1), voted_for: None };
@@ -136,15 +136,15 @@ fn no_timestamp_is_appended_while_a_majority_is_full() {
 fn log_time_continues_when_the_last_entry_is_discarded() {
     const NIGHT_MS: u64 = 8 * 3600 * 1000;
     let mut server = follower_of_three();
-    let mut append = |index: u64, stamp| {
+    let mut append = |index: u64, timestamp| {
         let prev = types::EntryId::new(Term(index - 1), Index(index - 1));
         let id = types::EntryId::new(Term(1), Index(index));
         let append = raft::message::AppendEntries {
             term: Term(1),
             prev,
             leader_commit: Index::ZERO,
-            round: raft::message::HeartbeatSeq(0),
-            entries: vec![types::Entry { id, stamp, payload: types::Payload::Noop }],
+            heartbeat_seq: raft::message::HeartbeatSeq(0),
+            entries: vec![types::Entry { id, timestamp, payload: types::Payload::Noop }],
         };
         let raft = vec![raft::message::Message::AppendEntries(append)];
         server.receive(LEADER, MessageBatch { raft, gateway: Vec::new() });

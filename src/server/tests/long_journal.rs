@@ -23,15 +23,15 @@ fn journal_options() -> Options {
 }
 
 fn entry(term: u64, index: u64) -> Entry {
-    let serial = 100 * term + index;
+    let sequence = 100 * term + index;
     let payload = if index.is_multiple_of(4) {
-        Payload::Membership(Membership::new([1, 2, 3, serial as u32].map(ServerId)))
+        Payload::Membership(Membership::new([1, 2, 3, sequence as u32].map(ServerId)))
     } else {
         let mut command = command_of(increment());
-        encoding::tag(&mut command.0, ours(serial), serial);
+        encoding::tag(&mut command.0, ours(sequence), sequence);
         Payload::Command(command)
     };
-    Entry { id: EntryId::new(Term(term), Index(index)), stamp: Timestamp(serial), payload }
+    Entry { id: EntryId::new(Term(term), Index(index)), timestamp: Timestamp(sequence), payload }
 }
 
 fn state_after(entries: &[Entry]) -> (StateMachine, Membership) {
@@ -51,7 +51,7 @@ fn state_after(entries: &[Entry]) -> (StateMachine, Membership) {
 fn check_restart(files: &Files, logs: &[&[Entry]], covered: usize, compacted: usize) {
     let id_at = |index: usize| {
         let last = logs[0][..index].last();
-        last.map_or(SnapshotId::NONE, |it| SnapshotId { last: it.id, stamp: it.stamp })
+        last.map_or(SnapshotId::NONE, |it| SnapshotId { last: it.id, timestamp: it.timestamp })
     };
     let (disk, snapshot) = (RecordingDisk::new(files), id_at(covered));
     let (journal, found, outline) =

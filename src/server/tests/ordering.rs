@@ -25,8 +25,8 @@ fn a_connections_requests_take_effect_in_order() {
     submit(&mut gateway, ALICE, 0, vec![increment()]);
     assert_eq!(forwarded_sequences(&mut gateway, LEADER), [1]);
     submit(&mut gateway, ALICE, 1, vec![count(), increment()]);
-    let question = read_request(&mut gateway);
-    gateway.handle_read_answer(question, Index(0));
+    let request = read_request(&mut gateway);
+    gateway.handle_read_index_reply(request, Index(0));
     assert_eq!(gateway.take_ready_reads(Index(0)), [], "the read waits for the first write");
     applied(&mut gateway, 1);
     assert_eq!(gateway.take_ready_reads(Index(1)).len(), 1);
@@ -48,7 +48,7 @@ fn a_read_piggybacks_on_an_unsent_write() {
     assert_eq!(sequences(commands), [1, 2]);
     let entry = |index: u64| types::Entry {
         id: types::EntryId::new(Term(1), Index(index)),
-        stamp: Timestamp(0),
+        timestamp: Timestamp(0),
         payload: types::Payload::Command(commands[index as usize - 1].clone()),
     };
     let slots = |reads: Vec<PendingRead>| reads.iter().map(|it| it.slot.0).collect::<Vec<_>>();
@@ -136,7 +136,7 @@ fn a_read_does_not_piggyback_on_a_duplicate_entry() {
     assert_eq!(sequences(&commands), [1, 2]);
     let entry = |term, index, payload| types::Entry {
         id: types::EntryId::new(Term(term), Index(index)),
-        stamp: Timestamp(5),
+        timestamp: Timestamp(5),
         payload,
     };
     let command = |at: usize| types::Payload::Command(commands[at].clone());
@@ -146,14 +146,14 @@ fn a_read_does_not_piggyback_on_a_duplicate_entry() {
         theirs.apply_encoded(index, 5, &command.0, &mut Vec::new());
     }
     let last = types::EntryId::new(Term(1), Index(2));
-    let snapshot = SnapshotId { last, stamp: Timestamp(5) };
+    let snapshot = SnapshotId { last, timestamp: Timestamp(5) };
     // NEXT_LEADER takes over and appends both writes again. Its snapshot arrives first.
     let append = |prev, entries, commit| {
         let append = raft::message::AppendEntries {
             term: Term(2),
             prev,
             leader_commit: Index(commit),
-            round: raft::message::HeartbeatSeq(0),
+            heartbeat_seq: raft::message::HeartbeatSeq(0),
             entries,
         };
         MessageBatch { raft: vec![Message::AppendEntries(append)], gateway: Vec::new() }

@@ -158,7 +158,7 @@ fn stale_reads_and_waits_do_not_overtake_a_linearizable_read() {
     continue_pipeline(&mut gateway, ALICE, 0, vec![count(), stale(), wait]);
     let request = read_request(&mut gateway);
     assert_eq!(released(&mut gateway, 5), [0; 0]);
-    gateway.handle_read_answer(request, Index(9));
+    gateway.handle_read_index_reply(request, Index(9));
     assert_eq!(released(&mut gateway, 8), [0; 0]);
     assert_eq!(released(&mut gateway, 9), [0, 1, 2]);
 }
@@ -170,7 +170,7 @@ fn a_read_with_a_lower_read_index_does_not_overtake_an_earlier_one() {
     for (slot, read_index) in [(0, 9), (1, 7)] {
         continue_pipeline(&mut gateway, ALICE, slot, vec![count()]);
         let request = read_request(&mut gateway);
-        gateway.handle_read_answer(request, Index(read_index));
+        gateway.handle_read_index_reply(request, Index(read_index));
     }
     assert_eq!(released(&mut gateway, 8), [0; 0]);
     assert_eq!(released(&mut gateway, 9), [0, 1]);

@@ -19,13 +19,13 @@ fn a_read_never_joins_a_read_index_request_in_flight() {
     submit(&mut gateway, ALICE, 0, vec![count()]);
     let first = read_request(&mut gateway);
     submit(&mut gateway, BOB, 0, vec![count()]);
-    gateway.handle_read_answer(first, Index(5));
+    gateway.handle_read_index_reply(first, Index(5));
     assert_eq!(gateway.take_ready_reads(Index(4)), [], "not applied yet");
     let ready = gateway.take_ready_reads(Index(5));
     assert_eq!(ready.iter().map(|read| read.client).collect::<Vec<_>>(), [ALICE]);
     let second = read_request(&mut gateway);
     assert!(second > first);
-    gateway.handle_read_answer(second, Index(5));
+    gateway.handle_read_index_reply(second, Index(5));
     let ready = gateway.take_ready_reads(Index(5));
     assert_eq!(ready.iter().map(|read| read.client).collect::<Vec<_>>(), [BOB]);
 }
@@ -37,12 +37,12 @@ fn a_reply_to_a_superseded_request_or_an_old_incarnation_is_ignored() {
     let first = read_request(&mut gateway);
     gateway.link_renewed(LEADER);
     let second = read_request(&mut gateway);
-    gateway.handle_read_answer(first, Index(1));
+    gateway.handle_read_index_reply(first, Index(1));
     let mut of_old_incarnation = second;
     of_old_incarnation.incarnation -= 1;
-    gateway.handle_read_answer(of_old_incarnation, Index(1));
+    gateway.handle_read_index_reply(of_old_incarnation, Index(1));
     assert!(!gateway.has_queries(Index(9)));
-    gateway.handle_read_answer(second, Index(1));
+    gateway.handle_read_index_reply(second, Index(1));
     assert!(gateway.has_queries(Index(9)));
 }
 
@@ -56,10 +56,10 @@ fn a_reply_confirms_earlier_requests_but_not_later_ones() {
             read_request(&mut gateway)
         })
         .collect();
-    gateway.handle_read_answer(requests[1], Index(5));
+    gateway.handle_read_index_reply(requests[1], Index(5));
     let ready = gateway.take_ready_reads(Index(5));
     assert_eq!(ready.iter().map(|read| read.slot.0).collect::<Vec<_>>(), [0, 1]);
-    gateway.handle_read_answer(requests[2], Index(6));
+    gateway.handle_read_index_reply(requests[2], Index(6));
     assert!(gateway.has_queries(Index(6)));
 }
 
@@ -73,10 +73,10 @@ fn a_reply_that_is_slower_than_the_retry_still_counts() {
     let second = read_request(&mut gateway);
     assert!(second > first);
     submit(&mut gateway, BOB, 0, vec![count()]);
-    gateway.handle_read_answer(first, Index(5));
+    gateway.handle_read_index_reply(first, Index(5));
     let ready = gateway.take_ready_reads(Index(5));
     assert_eq!(ready.iter().map(|read| read.client).collect::<Vec<_>>(), [ALICE]);
-    gateway.handle_read_answer(second, Index(5));
+    gateway.handle_read_index_reply(second, Index(5));
     assert!(!gateway.has_queries(Index(5)), "it was sent before Bob's read arrived");
 }
 
@@ -88,10 +88,10 @@ fn a_peers_request_does_not_confirm_the_leaders_own_reads() {
     leader.observe_leader(Some(US), Term(1));
     submit(&mut leader, ALICE, 0, vec![count()]);
     let own = leader.next_read_request().expect("we lead");
-    let question = ReadRequestId { incarnation: 1, serial: 1 };
-    let registered = leader.register_peer_read(NEXT_LEADER, question);
+    let request = ReadRequestId { incarnation: 1, sequence: 1 };
+    let registered = leader.register_peer_read(NEXT_LEADER, request);
     leader.read_confirmed(registered, Index(5));
-    let answer = PeerMessage::ReadAnswer { question, read_index: Index(5) };
+    let answer = PeerMessage::ReadIndexReply { request, read_index: Index(5) };
     assert_eq!(leader.take_outgoing(NEXT_LEADER), [answer]);
     assert!(!leader.has_queries(Index(9)));
     leader.read_confirmed(own, Index(5));
@@ -121,7 +121,7 @@ fn reads_that_a_deposed_leader_fails_go_to_the_next_leader() {
     let submitted = read_request(&mut gateway);
     gateway.read_failed(number); // reported late, with the applier's next batch
     assert!(!gateway.has_messages(LEADER), "the read stays with its new request");
-    gateway.handle_read_answer(submitted, Index(1));
+    gateway.handle_read_index_reply(submitted, Index(1));
     assert!(gateway.has_queries(Index(1)));
 }
 
@@ -214,11 +214,11 @@ fn a_read_waits_for_an_earlier_subscription_but_not_for_long() {
         submit(&mut gateway, ALICE, 0, vec![subscription]);
         submit(&mut gateway, BOB, 0, vec![count()]);
         let request = read_request(&mut gateway);
-        gateway.handle_read_answer(request, Index(5));
+        gateway.handle_read_index_reply(request, Index(5));
         assert_eq!(gateway.take_ready_reads(Index(5)), []);
         assert!(!gateway.has_queries(Index(5)));
         if is_committed {
-            let id = RequestId { server: US.0, incarnation: INCARNATION, serial: 1 };
+            let id = RequestId { server: US.0, incarnation: INCARNATION, sequence: 1 };
             gateway.write_applied(id, Some(Reply::Ok), 0);
         } else {
             ticks(&mut gateway, options().deadline_ticks / 2);

@@ -96,7 +96,7 @@ fn a_full_leader_transfers_to_a_connected_server() {
     leader.set_space(Space { level: Level::Low, used_bytes: 1, limit_bytes: 2 });
     let agreed = AppendEntriesReply {
         term: leader.raft().current_term(),
-        round: raft::message::HeartbeatSeq(0),
+        heartbeat_seq: raft::message::HeartbeatSeq(0),
         match_index: leader.raft().log().last_index(),
         mismatch: None,
     };
@@ -162,12 +162,12 @@ fn a_full_follower_acknowledges_nothing_and_still_votes() {
     server.set_free_space(0);
     let id = |term, index| types::EntryId::new(Term(term), Index(index));
     let payload = types::Payload::Command(command_of(increment()));
-    let entry = types::Entry { id: id(1, 1), stamp: Timestamp(1), payload };
+    let entry = types::Entry { id: id(1, 1), timestamp: Timestamp(1), payload };
     let append = raft::message::AppendEntries {
         term: Term(1),
         prev: types::EntryId::ZERO,
         leader_commit: Index::ZERO,
-        round: raft::message::HeartbeatSeq(0),
+        heartbeat_seq: raft::message::HeartbeatSeq(0),
         entries: vec![entry],
     };
     let raft = vec![raft::message::Message::AppendEntries(append)];

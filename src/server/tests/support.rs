@@ -97,7 +97,7 @@ pub fn ticks(gateway: &mut Gateway, count: u64) {
 
 pub fn sequences(commands: &[types::Command]) -> Vec<u64> {
     let id = |command: &types::Command| encoding::check(&command.0).expect("it was tagged");
-    commands.iter().map(|command| id(command).serial).collect()
+    commands.iter().map(|command| id(command).sequence).collect()
 }
 
 /// The attempt, part and sequence numbers of the writes that are sent to `to` now.
@@ -118,14 +118,14 @@ pub fn forwarded_sequences(gateway: &mut Gateway, to: ServerId) -> Vec<u64> {
 pub fn read_request(gateway: &mut Gateway) -> ReadRequestId {
     let messages = gateway.take_outgoing(LEADER);
     let submitted = messages.into_iter().find_map(|message| match message {
-        PeerMessage::ReadQuestion { question } => Some(question),
+        PeerMessage::ReadIndexRequest { request } => Some(request),
         _ => None,
     });
     submitted.expect("a ReadIndex request is sent")
 }
 
-pub fn ours(serial: u64) -> RequestId {
-    RequestId { server: US.0, incarnation: INCARNATION, serial }
+pub fn ours(sequence: u64) -> RequestId {
+    RequestId { server: US.0, incarnation: INCARNATION, sequence }
 }
 
 pub fn answers(gateway: &mut Gateway) -> Vec<(u64, Answer)> {
@@ -138,8 +138,8 @@ pub fn done(number: i64) -> Answer {
     Answer::Done(Reply::Integer(number))
 }
 
-pub fn applied(gateway: &mut Gateway, serial: u64) {
-    gateway.write_applied(ours(serial), Some(Reply::Integer(serial as i64)), 0);
+pub fn applied(gateway: &mut Gateway, sequence: u64) {
+    gateway.write_applied(ours(sequence), Some(Reply::Integer(sequence as i64)), 0);
     gateway.check_invariants();
 }
 
@@ -212,7 +212,7 @@ pub fn follower_of_three() -> Server {
         term: Term(1),
         prev: types::EntryId::ZERO,
         leader_commit: Index::ZERO,
-        round: raft::message::HeartbeatSeq(0),
+        heartbeat_seq: raft::message::HeartbeatSeq(0),
         entries: Vec::new(),
     };
     let raft = vec![raft::message::Message::AppendEntries(heartbeat)];

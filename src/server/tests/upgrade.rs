@@ -94,7 +94,7 @@ fn an_uncommitted_removal_does_not_raise_the_version() {
         leader.persisted(write.ticket);
         let reply = AppendEntriesReply {
             term: leader.raft().current_term(),
-            round: HeartbeatSeq(0),
+            heartbeat_seq: HeartbeatSeq(0),
             match_index: leader.raft().log().last_index(),
             mismatch: None,
         };
@@ -148,7 +148,7 @@ fn a_restarted_server_requires_the_version_before_it_has_applied_its_log() {
 #[test]
 fn a_raise_that_is_compacted_before_the_applier_reports_it_still_counts() {
     let (members, mut raft) = (Membership::new([US]), raft_options());
-    raft.snapshots.settled_tail_bytes = 0;
+    raft.snapshots.fully_replicated_tail_bytes = 0;
     let mut leader = Server::new(US, members, raft, options(), Recovered::default(), 1, 1);
     leader.support_version(V6);
     for _ in 0..100 {
@@ -173,9 +173,9 @@ fn a_raise_that_is_not_stored_does_not_hide_the_one_in_the_log() {
         let payload =
             Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(V6))));
         let id = EntryId::new(Term(term), prev.index.next());
-        let entries = vec![Entry { id, stamp: Timestamp(1), payload }];
-        let (term, leader_commit, round) = (id.term, Index::ZERO, HeartbeatSeq(0));
-        let request = AppendEntries { term, prev, leader_commit, round, entries };
+        let entries = vec![Entry { id, timestamp: Timestamp(1), payload }];
+        let (term, leader_commit, heartbeat_seq) = (id.term, Index::ZERO, HeartbeatSeq(0));
+        let request = AppendEntries { term, prev, leader_commit, heartbeat_seq, entries };
         let raft = vec![Message::AppendEntries(request)];
         follower.receive(LEADER, MessageBatch { raft, gateway: Vec::new() });
         assert!(follower.log_has_version(V6), "in term {term}");
@@ -188,17 +188,18 @@ fn a_raise_that_a_snapshot_has_replaced_is_not_in_the_log() {
     let mut follower = follower_of_three();
     follower.support_version(V6);
     let append = |term, entries| {
-        let (prev, leader_commit, round) = (EntryId::ZERO, Index::ZERO, HeartbeatSeq(0));
-        let request = AppendEntries { term: Term(term), prev, leader_commit, round, entries };
+        let (prev, leader_commit, heartbeat_seq) = (EntryId::ZERO, Index::ZERO, HeartbeatSeq(0));
+        let request =
+            AppendEntries { term: Term(term), prev, leader_commit, heartbeat_seq, entries };
         MessageBatch { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
     };
     let payload = Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(V6))));
-    let raise = Entry { id: EntryId::new(Term(1), Index(1)), stamp: Timestamp(1), payload };
+    let raise = Entry { id: EntryId::new(Term(1), Index(1)), timestamp: Timestamp(1), payload };
     follower.receive(LEADER, append(1, vec![raise]));
     follower.receive(NEXT_LEADER, append(2, Vec::new()));
     assert!(follower.log_has_version(V6));
 
-    let snapshot = SnapshotId { last: EntryId::new(Term(2), Index(5)), stamp: Timestamp(5) };
+    let snapshot = SnapshotId { last: EntryId::new(Term(2), Index(5)), timestamp: Timestamp(5) };
     let members = follower.raft().membership().clone();
     assert!(follower.snapshot_installed(SnapshotTransferId(0), snapshot, members, 100));
     assert!(!follower.log_has_version(V6));

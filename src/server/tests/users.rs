@@ -23,9 +23,9 @@ fn create(name: &str) -> Request {
     Request::user_change(&UserChange::Set { name: name.into(), rules: Vec::new() }, 0)
 }
 
-fn tagged(request: Request, serial: u64) -> types::Command {
+fn tagged(request: Request, sequence: u64) -> types::Command {
     let mut command = ByteView::new(&command_of(request).0);
-    encoding::tag(&mut command, RequestId { server: LEADER.0, incarnation: 1, serial }, 1);
+    encoding::tag(&mut command, RequestId { server: LEADER.0, incarnation: 1, sequence }, 1);
     types::Command(command)
 }
 
@@ -93,7 +93,7 @@ fn a_server_learns_when_its_peers_have_applied_a_change() {
 fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
     let entry = |term, index, payload| Entry {
         id: EntryId::new(Term(term), Index(index)),
-        stamp: Timestamp(1),
+        timestamp: Timestamp(1),
         payload,
     };
     let raise = types::Command(encoding::encode_control(&Control::RaiseVersion(V6)));
@@ -114,7 +114,7 @@ fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
         term: Term(1),
         prev: EntryId::new(Term(1), Index(4)),
         leader_commit: Index(2),
-        round: HeartbeatSeq(0),
+        heartbeat_seq: HeartbeatSeq(0),
         entries: Vec::new(),
     };
     reader.receive(
@@ -123,8 +123,8 @@ fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
     );
     reader.submit_requests([(ALICE, Slot(0), read(Query::AppliedIndex))]);
     let answer = |message| match message {
-        PeerMessage::ReadQuestion { question } => {
-            Some(PeerMessage::ReadAnswer { question, read_index: Index(2) })
+        PeerMessage::ReadIndexRequest { request } => {
+            Some(PeerMessage::ReadIndexReply { request, read_index: Index(2) })
         }
         _ => None,
     };
@@ -138,7 +138,7 @@ fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
         term: Term(2),
         prev: EntryId::new(Term(1), Index(2)),
         leader_commit: Index(3),
-        round: HeartbeatSeq(0),
+        heartbeat_seq: HeartbeatSeq(0),
         entries: vec![entry(2, 3, Payload::Noop)],
     };
     server.receive(

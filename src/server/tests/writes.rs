@@ -87,8 +87,8 @@ fn reads_and_writes_are_retried_independently() {
     assert_eq!(forwarded_sequences(&mut gateway, LEADER), [1]);
     for slot in 0..options().resend_ticks {
         submit(&mut gateway, BOB, slot, vec![count()]);
-        let question = read_request(&mut gateway);
-        gateway.handle_read_answer(question, Index(1));
+        let request = read_request(&mut gateway);
+        gateway.handle_read_index_reply(request, Index(1));
         for read in gateway.take_ready_reads(Index(1)) {
             gateway.read_executed(read.client, read.slot, ReadResult::Reply(Reply::Integer(0)));
         }
@@ -99,10 +99,10 @@ fn reads_and_writes_are_retried_independently() {
     let mut gateway = follower();
     submit(&mut gateway, BOB, 0, vec![count()]);
     let lost = read_request(&mut gateway);
-    for serial in 1..=options().resend_ticks {
-        submit(&mut gateway, ALICE, serial, vec![increment()]);
-        assert_eq!(forwarded_sequences(&mut gateway, LEADER), [serial]);
-        applied(&mut gateway, serial);
+    for sequence in 1..=options().resend_ticks {
+        submit(&mut gateway, ALICE, sequence, vec![increment()]);
+        assert_eq!(forwarded_sequences(&mut gateway, LEADER), [sequence]);
+        applied(&mut gateway, sequence);
         gateway.tick();
     }
     assert!(read_request(&mut gateway) > lost);
@@ -256,10 +256,10 @@ fn the_mark_passes_a_discarded_write_while_a_later_abandoned_one_is_kept() {
     let mut gateway = follower();
     submit(&mut gateway, ALICE, 0, vec![increment()]);
     submit(&mut gateway, BOB, 0, vec![count(), increment()]);
-    let question = read_request(&mut gateway);
+    let request = read_request(&mut gateway);
     ticks(&mut gateway, 1);
     submit(&mut gateway, ALICE, 1, vec![increment()]);
-    gateway.handle_read_answer(question, Index(0));
+    gateway.handle_read_index_reply(request, Index(0));
     assert_eq!(gateway.take_ready_reads(Index(0)).len(), 1);
     gateway.read_executed(BOB, Slot(0), ReadResult::Reply(Reply::Integer(0)));
     assert_eq!(forwarded_sequences(&mut gateway, LEADER), [2, 3]);
@@ -277,11 +277,11 @@ fn the_mark_passes_a_discarded_write_while_a_later_abandoned_one_is_kept() {
 fn an_abandoned_write_keeps_its_order_while_an_older_one_is_pending() {
     let mut gateway = follower();
     submit(&mut gateway, ALICE, 0, vec![count(), increment()]);
-    let question = read_request(&mut gateway);
+    let request = read_request(&mut gateway);
     ticks(&mut gateway, 1);
     submit(&mut gateway, BOB, 0, vec![increment()]);
     submit(&mut gateway, ALICE, 2, vec![increment()]);
-    gateway.handle_read_answer(question, Index(0));
+    gateway.handle_read_index_reply(request, Index(0));
     assert_eq!(gateway.take_ready_reads(Index(0)).len(), 1);
     gateway.read_executed(ALICE, Slot(0), ReadResult::Reply(Reply::Integer(0)));
     let taken = |gateway: &mut Gateway, to| {

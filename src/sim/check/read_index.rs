@@ -27,12 +27,12 @@ impl ReadIndexChecker {
         committed: usize,
     ) -> CheckResult {
         match *message {
-            PeerMessage::ReadQuestion { question } => {
-                self.committed_at_request.insert((from, question), committed);
+            PeerMessage::ReadIndexRequest { request } => {
+                self.committed_at_request.insert((from, request), committed);
                 Ok(())
             }
-            PeerMessage::ReadAnswer { question, read_index } => {
-                let required = self.committed_at_request.remove(&(to, question)).unwrap_or(0);
+            PeerMessage::ReadIndexReply { request, read_index } => {
+                let required = self.committed_at_request.remove(&(to, request)).unwrap_or(0);
                 let covers = read_index.0 >= required as u64;
                 ensure(covers, COVERS_COMMITS, || {
                     let (from, to) = (id_of(from), id_of(to));

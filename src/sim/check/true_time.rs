@@ -180,7 +180,7 @@ impl TrueTimeChecker {
         entry: &Entry,
         view: &ClusterView,
     ) -> CheckResult {
-        let (id, timestamp_ms) = (entry.id, entry.stamp.0.cast_signed());
+        let (id, timestamp_ms) = (entry.id, entry.timestamp.0.cast_signed());
         let previous = self.appended.get(&previous_id).copied();
         let mut ahead_ms_max = previous.map_or(i64::MAX, |it| it.ahead_ms_max);
         let mut deadlines_ahead_ms_max = previous.map_or(i64::MAX, |it| it.deadlines_ahead_ms_max);
@@ -281,7 +281,7 @@ impl TrueTimeChecker {
         let Some(passed_ms) = passed_ms.filter(|_| applies) else {
             return Ok(());
         };
-        let lost_ms = last.timestamp_ms + passed_ms - entry.stamp.0.cast_signed();
+        let lost_ms = last.timestamp_ms + passed_ms - entry.timestamp.0.cast_signed();
         let is_kept = lost_ms <= CLOCK_OFFSET_EXCESS_MS_MAX + 2 * TOLERANCE_MS;
         ensure(is_kept, "A restart gives no key its time back", || {
             format!("log time lost {lost_ms} ms between {last_id} and {}", entry.id)

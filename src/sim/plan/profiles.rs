@@ -137,7 +137,7 @@ fn draw_snapshot_options(random: &mut Random) -> SnapshotOptions {
         age_ticks_max: random.pick(&[50, 500, u64::MAX]),
         retry_ticks: random.between(1, 50),
         tail_bytes: random.pick(&[0, 200, 2_000]),
-        settled_tail_bytes: random.pick(&[0, 500, 5_000, u64::MAX]),
+        fully_replicated_tail_bytes: random.pick(&[0, 500, 5_000, u64::MAX]),
         forget_entries_max: random.pick(&[1, 7, u64::MAX]),
         // With less, a slow follower of a busy cluster would need one snapshot after another (S83).
         catch_up_bytes_max: random.pick(&[80_000, 400_000]),

@@ -141,14 +141,14 @@ impl World {
             Event::BecameCandidate { .. } => self.stats.elections += 1,
             Event::BecameLeader { .. } => self.stats.leaders += 1,
             Event::Truncated { .. } => self.stats.truncations += 1,
-            Event::MembersAre { .. } => {
+            Event::MembershipChanged { .. } => {
                 self.stats.memberships += 1;
                 self.coverage.exercise(Feature::Membership);
             }
             _ => {}
         }
         process.checker.on_event(event, raft)?;
-        if matches!(event, Event::MembersAre { .. }) && raft.is_leader() {
+        if matches!(event, Event::MembershipChanged { .. }) && raft.is_leader() {
             self.aim_wipe_at_change(host);
         }
         self.check_read_leases(host, event);

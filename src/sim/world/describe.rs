@@ -7,7 +7,7 @@ use crate::raft::durability::Write;
 use crate::raft::message::Message;
 use crate::raft::types::HardState;
 
-use crate::server::gateway::message::{MessageBatch, PeerMessage};
+use crate::server::gateway::message::{MessageBatch, PeerMessage, ReadRequestId};
 use crate::server::gateway::request::{Request, RequestKind};
 
 pub(super) fn write(write: &Write) -> String {
@@ -28,7 +28,7 @@ pub(super) fn change(request: &Request) -> String {
     let RequestKind::Write(command) = &request.kind else { unreachable!("a change is a write") };
     // A command can be decoded only once it has a request id, so give it a dummy.
     let mut tagged = ByteView::new(&command.0);
-    encoding::tag(&mut tagged, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+    encoding::tag(&mut tagged, RequestId { server: 1, incarnation: 1, sequence: 1 }, 1);
     encoding::describe(&tagged).expect("the workload encoded it")
 }
 
@@ -50,17 +50,19 @@ fn raft_message(message: &Message) -> String {
             format!("RequestVoteReply {term} granted={}", reply.granted)
         }
         Message::AppendEntries(append) => {
-            let (count, commit, round) =
-                (append.entries.len(), append.leader_commit, append.round.0);
+            let (count, commit, heartbeat_seq) =
+                (append.entries.len(), append.leader_commit, append.heartbeat_seq.0);
             let prev = append.prev;
-            format!("AppendEntries {term} prev={prev} +{count} commit={commit} round={round}")
+            format!(
+                "AppendEntries {term} prev={prev} +{count} commit={commit} round={heartbeat_seq}"
+            )
         }
         Message::AppendEntriesReply(reply) => {
             let missing =
                 reply.mismatch.map(|it| format!(" mismatch={} hint={}", it.prev_index, it.hint));
-            let (matched, round) = (reply.match_index, reply.round.0);
+            let (matched, heartbeat_seq) = (reply.match_index, reply.heartbeat_seq.0);
             let missing = missing.unwrap_or_default();
-            format!("AppendEntriesReply {term} match={matched} round={round}{missing}")
+            format!("AppendEntriesReply {term} match={matched} round={heartbeat_seq}{missing}")
         }
         Message::InstallSnapshot(part) => {
             let (snapshot, offset, length, total) =
@@ -73,15 +75,23 @@ fn raft_message(message: &Message) -> String {
         }
         Message::TimeoutNow(_) => format!("TimeoutNow {term}"),
         Message::TransferVote(request) => format!("TransferVote {term} last={}", request.last),
-        Message::Settled(it) => format!("Settled {term} index={}", it.index),
+        Message::FullyReplicated(it) => format!("Settled {term} index={}", it.index),
     }
 }
 
 fn gateway_message(message: &PeerMessage) -> String {
+    let id = |ReadRequestId { incarnation, sequence }: &ReadRequestId| {
+        format!("question: ReadRequestId {{ incarnation: {incarnation}, serial: {sequence} }}")
+    };
     match message {
         PeerMessage::Forward { attempt, part, commands, .. } => {
             format!("Forward attempt={attempt} part={part} +{}", commands.len())
         }
+        PeerMessage::ReadIndexRequest { request } => format!("ReadQuestion {{ {} }}", id(request)),
+        PeerMessage::ReadIndexReply { request, read_index } => {
+            format!("ReadAnswer {{ {}, read_index: {read_index:?} }}", id(request))
+        }
+        PeerMessage::ReadRefused { request } => format!("ReadRefused {{ {} }}", id(request)),
         other => format!("{other:?}"),
     }
 }

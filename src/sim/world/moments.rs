@@ -113,7 +113,7 @@ impl World {
         let (act, peer) = match *event {
             Event::BecameCandidate { .. } => (Act::Campaigned, None),
             Event::BecameLeader { .. } => (Act::Elected, None),
-            Event::HandsOver { successor } => (Act::StartedTransfer, Some(successor)),
+            Event::TransferStarted { successor } => (Act::StartedTransfer, Some(successor)),
             Event::SnapshotSaved { .. } => (Act::SavedSnapshot, None),
             Event::SnapshotInstalled { .. } => (Act::InstalledSnapshot, None),
             Event::Joins { server } => (Act::AddedLearner, Some(server)),
@@ -161,10 +161,10 @@ impl World {
     fn notice_gateway_message(&mut self, host: HostId, to: HostId, message: &PeerMessage) {
         let commands = match message {
             PeerMessage::Forward { commands, .. } => commands,
-            PeerMessage::ReadQuestion { .. } => {
+            PeerMessage::ReadIndexRequest { .. } => {
                 return self.notice(host, Some(to), Moment::Act(Act::RequestedReadIndex));
             }
-            PeerMessage::ReadAnswer { .. } => {
+            PeerMessage::ReadIndexReply { .. } => {
                 return self.notice(host, Some(to), Moment::Act(Act::SentReadIndex));
             }
             PeerMessage::TimeCorrection { .. } => {
@@ -177,8 +177,8 @@ impl World {
             let process = self.hosts[usize::from(host)].running();
             note_origin(&mut self.origins, &mut self.waits.deliveries.origins, process, command);
             let forwarded = &mut self.process(host).noticed.forwarded;
-            let is_new = request.serial > *forwarded;
-            *forwarded = request.serial.max(*forwarded);
+            let is_new = request.sequence > *forwarded;
+            *forwarded = request.sequence.max(*forwarded);
             self.sent_writes.extend(is_new.then(|| command.clone()));
             let act = if is_new { Act::Forwarded } else { Act::Resent };
             self.notice(host, Some(to), Moment::Act(act));
@@ -219,10 +219,10 @@ pub(super) fn notice_incoming(server: &Server, batch: &MessageBatch) {
         });
     }
     for message in &batch.gateway {
-        if let PeerMessage::ReadAnswer { question, .. } = message
-            && question.incarnation != server.gateway().incarnation()
+        if let PeerMessage::ReadIndexReply { request, .. } = message
+            && request.incarnation != server.gateway().incarnation()
         {
-            coverage::reached(Branch::ReadAnswerToOldIncarnation);
+            coverage::reached(Branch::ReadIndexReplyToOldIncarnation);
         }
     }
 }
@@ -256,11 +256,11 @@ fn branch_of(event: &Event) -> Option<Branch> {
         },
         Event::Truncated { .. } => Branch::Truncation,
         Event::Mismatched { .. } => Branch::Mismatch,
-        Event::LacksVouched { .. } => Branch::LacksAcknowledged,
+        Event::LacksAcknowledged { .. } => Branch::LacksAcknowledged,
         Event::SendsSnapshot { .. } => Branch::SnapshotStarted,
         Event::SnapshotInstalled { suffix_kept: true, .. } => Branch::SuffixKept,
         Event::SnapshotInstalled { suffix_kept: false, .. } => Branch::SuffixDiscarded,
-        Event::HandoverFailed { .. } => Branch::TransferTimeout,
+        Event::TransferFailed { .. } => Branch::TransferTimeout,
         _ => return None,
     })
 }

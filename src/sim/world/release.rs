@@ -183,7 +183,7 @@ mod tests {
 
     fn entry(command: ByteView) -> Entry {
         let payload = Payload::Command(types::Command(command));
-        Entry { id: EntryId::new(Term(1), Index(1)), stamp: Timestamp(1), payload }
+        Entry { id: EntryId::new(Term(1), Index(1)), timestamp: Timestamp(1), payload }
     }
 
     #[test]
@@ -205,7 +205,7 @@ mod tests {
             let proposal = Proposal::Single(Statement::in_first(action));
             let annotations = Annotations { hold: None, limit };
             let mut command = encoding::encode_annotated(&proposal, revision, &annotations);
-            encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+            encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, sequence: 1 }, 1);
             first_to(|it| it.knows_command(&command))
         };
         let call = |name: &str| {

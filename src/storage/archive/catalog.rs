@@ -39,7 +39,7 @@ impl Piece {
     /// retention has removed the chain's first files.
     fn has_restarted_after(&self, end: Position) -> bool {
         let Piece::Log(LogFile { header: Header { chain, .. }, .. }) = self else { return false };
-        chain.stamp_min > end.id.stamp && chain.previous.last.index < end.index()
+        chain.timestamp_min > end.id.timestamp && chain.previous.last.index < end.index()
     }
 }
 
@@ -65,7 +65,7 @@ impl Catalog {
         let mut catalog = Catalog { histories: Vec::new(), unreadable };
         let mut pieces: Vec<Piece> = bases.into_iter().map(Piece::Base).collect();
         pieces.extend(files.into_iter().map(Piece::Log));
-        pieces.sort_by_key(|piece| (piece.span().1.id.stamp, piece.span().1.index()));
+        pieces.sort_by_key(|piece| (piece.span().1.id.timestamp, piece.span().1.index()));
         pieces.into_iter().for_each(|piece| catalog.add(piece));
         if only_base.is_some() {
             catalog.histories.retain(|history| !history.bases.is_empty());
@@ -79,7 +79,7 @@ impl Catalog {
         let newest = self.histories.iter().rposition(|it| it.cluster_id == cluster_id);
         let is_continued = |at: &usize| {
             let end = self.histories[*at].end;
-            first.id.stamp <= end.id.stamp
+            first.id.timestamp <= end.id.timestamp
                 || first.index() > end.index()
                     && first.id.last.term >= end.id.last.term
                     && !piece.has_restarted_after(end)

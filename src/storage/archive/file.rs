@@ -52,7 +52,7 @@ pub(crate) struct Start {
     /// The entry before the first one.
     pub(crate) previous: SnapshotId,
     /// No entry of the sequence has a lower timestamp.
-    pub(crate) stamp_min: Timestamp,
+    pub(crate) timestamp_min: Timestamp,
 }
 
 impl Header {
@@ -68,7 +68,8 @@ impl Header {
             let position = position.then(entry);
             (position, position.unix_ms().max(max))
         });
-        let chain = chain.unwrap_or(Start { previous: previous.id, stamp_min: first.id.stamp });
+        let chain =
+            chain.unwrap_or(Start { previous: previous.id, timestamp_min: first.id.timestamp });
         Header { cluster_id: cluster_id.to_owned(), chain, previous, first, last, unix_ms_max }
     }
 }
@@ -168,7 +169,7 @@ fn damaged(reason: &str) -> io::Error {
 /// What the name of a file says about its first entry. The order is chronological.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Name {
-    pub(crate) stamp: Timestamp,
+    pub(crate) timestamp: Timestamp,
     pub(crate) index: Index,
     /// Random, so that a server that archives an entry again does not replace a longer file.
     pub(crate) nonce: u32,
@@ -176,15 +177,15 @@ pub(crate) struct Name {
 
 impl Name {
     pub(crate) fn path_in(&self, directory: &Path) -> PathBuf {
-        directory.join(format!("{:020}-{}-{:08x}.log", self.index.0, self.stamp.0, self.nonce))
+        directory.join(format!("{:020}-{}-{:08x}.log", self.index.0, self.timestamp.0, self.nonce))
     }
 
     /// Accepts only what [`path_in`](Self::path_in) returns.
     fn parse(text: &str) -> Option<Name> {
         let (index, rest) = text.strip_suffix(".log")?.split_once('-')?;
-        let (stamp, nonce) = rest.split_once('-')?;
-        let (index, stamp) = (Index(index.parse().ok()?), Timestamp(stamp.parse().ok()?));
-        let name = Name { index, stamp, nonce: u32::from_str_radix(nonce, 16).ok()? };
+        let (timestamp, nonce) = rest.split_once('-')?;
+        let (index, timestamp) = (Index(index.parse().ok()?), Timestamp(timestamp.parse().ok()?));
+        let name = Name { index, timestamp, nonce: u32::from_str_radix(nonce, 16).ok()? };
         (name.path_in(Path::new("")) == Path::new(text)).then_some(name)
     }
 }

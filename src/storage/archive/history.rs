@@ -202,7 +202,7 @@ impl History {
 /// The `entries` of a file that follow the entry `id`. There are none if the file has another entry
 /// at that index.
 fn entries_after(id: SnapshotId, previous: SnapshotId, mut entries: Vec<Entry>) -> Vec<Entry> {
-    let is_it = |entry: &Entry| (entry.id, entry.stamp) == (id.last, id.stamp);
+    let is_it = |entry: &Entry| (entry.id, entry.timestamp) == (id.last, id.timestamp);
     match entries.iter().position(is_it) {
         Some(at) => entries.split_off(at + 1),
         None if previous == id => entries,

@@ -122,7 +122,8 @@ impl Place {
         };
         let is_expired = |file: &&LogFile| {
             let last = file.header.last;
-            let age_s = newest.header.last.id.stamp.0.saturating_sub(last.id.stamp.0) / 1000;
+            let age_s =
+                newest.header.last.id.timestamp.0.saturating_sub(last.id.timestamp.0) / 1000;
             last.index() <= oldest.name.index
                 && (self.backups.len() >= retention.keep || age_s >= retention.window_s)
         };

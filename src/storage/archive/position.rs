@@ -29,7 +29,7 @@ impl Position {
 
     /// The position of the next entry.
     pub(crate) fn then(mut self, entry: &Entry) -> Position {
-        self.id = SnapshotId { last: entry.id, stamp: entry.stamp };
+        self.id = SnapshotId { last: entry.id, timestamp: entry.timestamp };
         if let Payload::Command(command) = &entry.payload {
             match encoding::decode_control(&command.0) {
                 Some(Control::SetTimeOffset(offset_ms)) => self.time_offset_ms = offset_ms,
@@ -46,7 +46,7 @@ impl Position {
 
     /// The leader's wall clock when it appended the entry.
     pub(crate) fn unix_ms(&self) -> u64 {
-        self.id.stamp.0.saturating_add_signed(self.time_offset_ms)
+        self.id.timestamp.0.saturating_add_signed(self.time_offset_ms)
     }
 
     /// The index as clients see it.

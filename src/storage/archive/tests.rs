@@ -16,8 +16,9 @@ use crate::storage::state_file;
 /// The entries of a log whose first leader started at `start_ms`, one for each second.
 fn log(start_ms: u64) -> Vec<Entry> {
     let entry = |index| {
-        let (id, stamp) = (EntryId::new(Term(1), Index(index)), Timestamp(start_ms + 1000 * index));
-        Entry { id, stamp, payload: Payload::Noop }
+        let (id, timestamp) =
+            (EntryId::new(Term(1), Index(index)), Timestamp(start_ms + 1000 * index));
+        Entry { id, timestamp, payload: Payload::Noop }
     };
     (1..=30).map(entry).collect()
 }
@@ -26,7 +27,8 @@ fn log(start_ms: u64) -> Vec<Entry> {
 fn write(directory: &Path, cluster: &str, log: &[Entry], first: usize, last: usize) -> PathBuf {
     let previous = log[..first - 1].iter().fold(Position::default(), Position::then);
     let (entries, directory) = (&log[first - 1..last], directory.join("c-1-log"));
-    let name = Name { stamp: entries[0].stamp, index: entries[0].id.index, nonce: last as u32 };
+    let name =
+        Name { timestamp: entries[0].timestamp, index: entries[0].id.index, nonce: last as u32 };
     let bytes = file::encode(&Header::new(cluster, None, previous, entries), entries);
     fs::create_dir_all(&directory).expect("a writable directory");
     fs::write(name.path_in(&directory), bytes).expect("a writable directory");

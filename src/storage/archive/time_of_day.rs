@@ -32,7 +32,7 @@ pub(crate) fn index_at(
         if unix_ms < before.unix_ms() {
             continue;
         }
-        let without_step_ms = after.id.stamp.0.saturating_add_signed(before.time_offset_ms);
+        let without_step_ms = after.id.timestamp.0.saturating_add_signed(before.time_offset_ms);
         let is_passed = unix_ms < after.unix_ms();
         // In a gap, nothing says when the clock was set back.
         let is_adjacent = after.index() == before.index().next();

@@ -65,7 +65,7 @@ impl History {
 /// Whether both are the same entry of the same log, with different contents. Only `raft-server
 /// skip-entry` causes that.
 pub(crate) fn contradicts(one: &Entry, other: &Entry) -> bool {
-    (one.id, one.stamp) == (other.id, other.stamp) && one != other
+    (one.id, one.timestamp) == (other.id, other.timestamp) && one != other
 }
 
 fn dispute(entry: &Entry, path: &Path, other_path: &Path) -> String {

@@ -169,8 +169,8 @@ fn view_of(record: &Record, render: &dyn Fn(&Command) -> String) -> RecordView {
             last_index: last.index.0,
             last_term: last.term.0,
         },
-        Record::Base(SnapshotId { last, stamp }) => {
-            RecordView::Base { index: last.index.0, term: last.term.0, stamp: stamp.0 }
+        Record::Base(SnapshotId { last, timestamp }) => {
+            RecordView::Base { index: last.index.0, term: last.term.0, stamp: timestamp.0 }
         }
         Record::Entry(entry) => RecordView::Entry {
             index: entry.id.index.0,

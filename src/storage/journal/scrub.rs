@@ -149,7 +149,7 @@ mod tests {
         for (index, size) in (1..).zip(sizes) {
             let payload = Payload::Command(Command(vec![1; *size].into()));
             let entry =
-                Entry { id: EntryId::new(Term(1), Index(index)), stamp: Timestamp(0), payload };
+                Entry { id: EntryId::new(Term(1), Index(index)), timestamp: Timestamp(0), payload };
             let hard_state = Some(HardState { current_term: Term(1), voted_for: None });
             let write =
                 Write { ticket: WriteTicket(index), hard_state, base: None, entries: vec![entry] };

@@ -50,15 +50,16 @@ fn small() -> Command {
     Command::from(&b"small"[..])
 }
 
-fn append(prev: u64, command: Option<Command>, round: u64) -> MessageBatch {
+fn append(prev: u64, command: Option<Command>, heartbeat_seq: u64) -> MessageBatch {
     let id = |index| EntryId::new(Term(1), Index(index));
-    let entry = |it| Entry { id: id(prev + 1), stamp: Timestamp(0), payload: Payload::Command(it) };
+    let entry =
+        |it| Entry { id: id(prev + 1), timestamp: Timestamp(0), payload: Payload::Command(it) };
     let request = AppendEntries {
         term: Term(1),
         prev: id(prev),
         entries: command.into_iter().map(entry).collect(),
-        leader_commit: Index(round),
-        round: HeartbeatSeq(round),
+        leader_commit: Index(heartbeat_seq),
+        heartbeat_seq: HeartbeatSeq(heartbeat_seq),
     };
     MessageBatch { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
 }
@@ -74,8 +75,11 @@ fn heartbeats_pass_a_large_entry_with_a_prev_that_the_follower_has() {
     let sent = [(5, Some(large())), (6, None), (6, Some(small())), (7, None), (7, None)];
     let sent: Vec<MessageBatch> =
         sent.into_iter().zip(1..).map(|(it, n)| append(it.0, it.1, n)).collect();
-    for (frame, round) in sent.iter().zip(1..) {
-        assert!(connection.send(frame) == [append(5, None, round)], "round {round}");
+    for (frame, heartbeat_seq) in sent.iter().zip(1..) {
+        assert!(
+            connection.send(frame) == [append(5, None, heartbeat_seq)],
+            "round {heartbeat_seq}"
+        );
         assert!(connection.send_waiting(2).is_empty());
     }
     assert!(connection.send_waiting(100).iter().eq([&sent[0], &sent[2], &sent[4]]));

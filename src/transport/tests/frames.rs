@@ -22,10 +22,10 @@ fn encoded(frame: &MessageBatch) -> Vec<u8> {
 /// A frame that is identified by its term, with one message of each kind.
 fn frame(term: u64) -> MessageBatch {
     let reply = PreVoteReply { term: Term(term), granted: true, leader_heard: false };
-    let question = ReadRequestId { incarnation: 3, serial: term };
+    let request = ReadRequestId { incarnation: 3, sequence: term };
     MessageBatch {
         raft: vec![Message::PreVoteReply(reply)],
-        gateway: vec![PeerMessage::ReadQuestion { question }],
+        gateway: vec![PeerMessage::ReadIndexRequest { request }],
     }
 }
 
@@ -154,7 +154,7 @@ fn entries(command: &Command, count: usize) -> Vec<Entry> {
     let first = NUMBER_MAX - count as u64;
     let payload = || Payload::Command(command.clone());
     (1..=count as u64)
-        .map(|at| Entry { id: id(first + at), stamp: Timestamp(at), payload: payload() })
+        .map(|at| Entry { id: id(first + at), timestamp: Timestamp(at), payload: payload() })
         .collect()
 }
 
@@ -166,16 +166,16 @@ fn largest_frame(entries: Vec<Entry>, commands: Vec<Command>) -> MessageBatch {
     let prev = EntryId { index: Index(last.index.0 - entries.len() as u64), ..last };
     let reply = AppendEntriesReply {
         term: far.term,
-        round: HeartbeatSeq(NUMBER_MAX),
+        heartbeat_seq: HeartbeatSeq(NUMBER_MAX),
         match_index: far.index,
         mismatch: Some(Mismatch { prev_index: far.index, hint: far }),
     };
-    let (term, leader_commit, round) = (far.term, far.index, HeartbeatSeq(NUMBER_MAX));
-    let append = AppendEntries { term, prev, entries, leader_commit, round };
+    let (term, leader_commit, heartbeat_seq) = (far.term, far.index, HeartbeatSeq(NUMBER_MAX));
+    let append = AppendEntries { term, prev, entries, leader_commit, heartbeat_seq };
     let (incarnation, attempt, part) = (u64::MAX, u64::MAX, u64::MAX);
     let forward = PeerMessage::Forward { incarnation, attempt, part, commands };
-    let question = ReadRequestId { incarnation, serial: u64::MAX };
-    let mut gateway = vec![PeerMessage::ReadRefused { question }; 10_000];
+    let request = ReadRequestId { incarnation, sequence: u64::MAX };
+    let mut gateway = vec![PeerMessage::ReadRefused { request }; 10_000];
     gateway.push(forward);
     MessageBatch {
         raft: vec![Message::AppendEntriesReply(reply), Message::AppendEntries(append)],
@@ -217,8 +217,8 @@ fn an_entrys_counted_size_bounds_its_encoded_size() {
 /// would stop the server.
 #[test]
 fn an_oversized_frame_is_split_in_order() {
-    let question = |serial| ReadRequestId { incarnation: u64::MAX, serial: u64::MAX - serial };
-    let refused = |serial| PeerMessage::ReadRefused { question: question(serial) };
+    let request = |sequence| ReadRequestId { incarnation: u64::MAX, sequence: u64::MAX - sequence };
+    let refused = |sequence| PeerMessage::ReadRefused { request: request(sequence) };
     let command = largest_command();
     let forward = |part| {
         let commands = vec![command.clone()];

@@ -34,13 +34,13 @@ fn state() -> (StateMachine, SnapshotId) {
         let key = format!("key{index}").into_bytes();
         let write = Action::Command(Command::Increment { key: key.into(), delta: 7 });
         let mut bytes = encoding::encode(&Proposal::Single(Statement::in_first(write)), 0);
-        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, index);
+        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, index);
         let body = encoding::decode(&bytes).expect("a valid entry");
         machine.apply_body(index, 100 * index, body, &mut Vec::new());
     }
     machine.reset_for_new_cluster(machine.applied_index() + RESTORE_INDEX_GAP);
     let last = EntryId::new(Term(4), Index(machine.applied_index()));
-    (machine, SnapshotId { last, stamp: Timestamp(500) })
+    (machine, SnapshotId { last, timestamp: Timestamp(500) })
 }
 
 fn origin() -> Origin {

@@ -267,7 +267,7 @@ fn tail_being_written() -> World {
 fn disk(term: u64, vote: u32, log: &[u64]) -> Disk {
     let entry = |(index, &term): (u64, &u64)| Entry {
         id: EntryId::new(Term(term), Index(index)),
-        stamp: Timestamp::default(),
+        timestamp: Timestamp::default(),
         payload: Payload::Command(Command::from(format!("{index}@T{term}").as_bytes())),
     };
     let voted_for = (vote > 0).then_some(ServerId(vote));

@@ -74,9 +74,9 @@ fn vote_requests_wait_for_the_candidates_own_vote_to_be_on_disk() {
 #[test]
 fn a_heartbeat_ack_is_sent_at_once_but_entries_wait_for_the_disk() {
     let mut follower = server(2).in_term(1);
-    follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).round(5));
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).seq(5));
     let ack = follower.append_reply(LEADER);
-    assert_eq!((ack.round, ack.match_index), (HeartbeatSeq(5), index(0)));
+    assert_eq!((ack.heartbeat_seq, ack.match_index), (HeartbeatSeq(5), index(0)));
 
     let write = follower.take_write(usize::MAX).expect("a pending write");
     follower.step(LEADER, append(term(1)).after(2, 1).entries(&[(3, 1)])); // while the disk works
@@ -96,7 +96,7 @@ fn a_heartbeat_ack_is_sent_at_once_but_entries_wait_for_the_disk() {
 #[test]
 fn nothing_is_acknowledged_in_a_term_that_is_not_on_disk() {
     let mut follower = server(2).with_log(&[(1, 1)]);
-    follower.step(LEADER, append(term(2)).after(1, 1).round(1));
+    follower.step(LEADER, append(term(2)).after(1, 1).seq(1));
     assert_eq!(follower.append_reply(LEADER).match_index, index(0), "term 2 is not on disk");
     follower.sync();
     assert_eq!(follower.append_reply(LEADER).match_index, index(1));
@@ -106,7 +106,7 @@ fn nothing_is_acknowledged_in_a_term_that_is_not_on_disk() {
 #[test]
 fn only_entries_verified_against_the_current_leader_are_acknowledged() {
     let mut follower = server(2).with_log(&[(1, 1), (2, 1), (3, 1)]).in_term(2);
-    follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 1)]).round(1));
+    follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 1)]).seq(1));
     assert_eq!(follower.append_reply(LEADER).match_index, index(2));
 }
 
@@ -178,10 +178,10 @@ fn a_follower_with_high_apply_lag_throttles_its_acknowledgements() {
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1), (3, 1)]).leader_commit(3));
     follower.sync();
     assert!(follower.sent(LEADER).is_empty(), "three entries are unapplied");
-    follower.step(LEADER, append(term(1)).after(3, 1).leader_commit(3).round(1));
+    follower.step(LEADER, append(term(1)).after(3, 1).leader_commit(3).seq(1));
     let response = follower.append_reply(LEADER);
     assert_eq!(
-        (response.round, response.match_index),
+        (response.heartbeat_seq, response.match_index),
         (HeartbeatSeq(1), index(0)),
         "the entry is in the log regardless"
     );
@@ -193,7 +193,7 @@ fn a_follower_with_high_apply_lag_throttles_its_acknowledgements() {
 #[test]
 fn pending_replies_are_dropped_when_the_term_changes() {
     let mut follower = server(2);
-    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(3));
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).seq(3));
     follower.sync();
     follower.step(N3, pre_vote(term(2), at(0, 0)));
     follower.step(N3, request_vote(term(1), at(1, 1)));
@@ -203,7 +203,7 @@ fn pending_replies_are_dropped_when_the_term_changes() {
 
     // What was verified against the old leader is not acknowledged to the new one either.
     follower.sync();
-    follower.step(N3, append(term(2)).round(1));
+    follower.step(N3, append(term(2)).seq(1));
     assert_eq!(follower.append_reply(N3).match_index, index(0));
 }
 
@@ -223,13 +223,13 @@ fn entries_are_acknowledged_again_to_a_new_leader() {
 #[test]
 fn a_reply_is_built_when_it_is_taken() {
     let mut follower = server(2).in_term(1);
-    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(3));
-    follower.step(LEADER, append(term(1)).after(1, 1).entries(&[(2, 1)]).round(4));
-    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).round(2)); // late
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).seq(3));
+    follower.step(LEADER, append(term(1)).after(1, 1).entries(&[(2, 1)]).seq(4));
+    follower.step(LEADER, append(term(1)).entries(&[(1, 1)]).seq(2)); // late
     follower.sync();
     let response = follower.append_reply(LEADER);
     assert_eq!(
-        (response.round, response.match_index),
+        (response.heartbeat_seq, response.match_index),
         (HeartbeatSeq(4), index(2)),
         "one reply for both"
     );

@@ -285,13 +285,13 @@ fn unanswered_vote_requests_are_repeated() {
 fn a_leader_without_a_majority_steps_down() {
     let mut leader = server(1).of(5).leader();
     for _ in 0..30 {
-        leader.step(N2, reply(term(1)).round(1));
-        leader.step(N3, reply(term(1)).round(1));
+        leader.step(N2, reply(term(1)).seq(1));
+        leader.step(N3, reply(term(1)).seq(1));
         leader.tick();
     }
     assert_eq!(leader.role_name(), RoleName::Leader, "three of five");
     for _ in 0..21 {
-        leader.step(N2, reply(term(1)).round(1));
+        leader.step(N2, reply(term(1)).seq(1));
         leader.tick();
     }
     assert_eq!(leader.role_name(), RoleName::Follower, "two of five");
@@ -379,10 +379,10 @@ fn malformed_messages_are_rejected() {
     let number = Err(Malformed::NumberTooLarge(too_large));
     assert_eq!(shape(append(term(too_large)).into()), number);
     assert_eq!(shape(append(term(1)).leader_commit(too_large).into()), number);
-    assert_eq!(shape(append(term(1)).round(too_large).into()), number);
+    assert_eq!(shape(append(term(1)).seq(too_large).into()), number);
     assert_eq!(shape(append(term(1)).after(too_large, 1).into()), number);
     assert_eq!(shape(reply(term(1)).matching(too_large).into()), number);
-    assert_eq!(shape(reply(term(1)).round(too_large).into()), number);
+    assert_eq!(shape(reply(term(1)).seq(too_large).into()), number);
     assert_eq!(shape(reply(term(1)).mismatch(too_large, at(1, 1)).into()), number);
     assert_eq!(shape(request_vote(term(2), at(too_large, 1))), number);
     assert_eq!(shape(vote(term(too_large))), number);
@@ -408,7 +408,7 @@ fn malformed_messages_are_rejected() {
     assert_eq!(shape(install_reply(term(1), too_large, 0, false)), number);
     assert_eq!(shape(timeout_now(term(0))), Err(Malformed::TermZero));
     let replicated = FullyReplicated { term: term(1), index: index(too_large) };
-    assert_eq!(shape(Message::Settled(replicated)), number);
+    assert_eq!(shape(Message::FullyReplicated(replicated)), number);
 }
 
 /// A cluster of one is a majority by itself, and waits for no peer. It still waits for its

@@ -26,13 +26,13 @@ use raft_server::raft::{Apply, Options, RoleName};
 #[test]
 fn a_stale_leader_is_sent_the_current_term() {
     let mut follower = server(2).with_log(&[(1, 1)]).in_term(3);
-    follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 2)]).leader_commit(2).round(9));
+    follower.step(LEADER, append(term(2)).after(1, 1).entries(&[(2, 2)]).leader_commit(2).seq(9));
     assert_eq!(follower.log_ids(), [(1, 1)]);
     assert_eq!(follower.status().commit_index, index(0));
     assert_eq!(follower.status().leader, None);
     let response = follower.append_reply(LEADER);
     assert_eq!(
-        (response.term, response.round, response.match_index),
+        (response.term, response.heartbeat_seq, response.match_index),
         (term(3), HeartbeatSeq(0), index(0))
     );
 }
@@ -42,7 +42,7 @@ fn a_stale_leader_is_sent_the_current_term() {
 fn entries_that_fail_the_consistency_check_are_rejected() {
     let mut follower = server(2).with_log(&[(1, 1), (2, 1)]);
     // The leader's entry 2 is from term 2, the follower's from term 1.
-    follower.step(LEADER, append(term(3)).after(2, 2).entries(&[(3, 3)]).leader_commit(3).round(1));
+    follower.step(LEADER, append(term(3)).after(2, 2).entries(&[(3, 3)]).leader_commit(3).seq(1));
     assert_eq!(follower.log_ids(), [(1, 1), (2, 1)]);
     assert_eq!(follower.status().commit_index, index(0));
     let response = follower.append_reply(LEADER);
@@ -182,8 +182,8 @@ fn a_higher_term_makes_any_server_a_follower() {
 fn a_follower_only_responds() {
     let mut follower = server(2);
     assert!(follower.sent(N1).is_empty() && follower.sent(N3).is_empty());
-    follower.step(LEADER, append(term(1)).round(4));
-    assert_eq!(follower.append_reply(LEADER).round, HeartbeatSeq(4));
+    follower.step(LEADER, append(term(1)).seq(4));
+    assert_eq!(follower.append_reply(LEADER).heartbeat_seq, HeartbeatSeq(4));
     follower.step(N3, request_vote(term(1), at(9, 1)));
     assert_eq!(follower.sent(N3), [no_vote(term(1))]);
     assert!(follower.sent(LEADER).is_empty(), "one reply per request");
@@ -327,7 +327,7 @@ fn an_idle_leader_requests_an_ack_with_every_other_heartbeat() {
     let requests_ack = |leader: &mut Server, peer| {
         let heartbeats = leader.appends(peer);
         assert_eq!(heartbeats.len(), 1);
-        heartbeats[0].round > HeartbeatSeq(0)
+        heartbeats[0].heartbeat_seq > HeartbeatSeq(0)
     };
     let mut requested = Vec::new();
     for _ in 0..5 {

@@ -19,9 +19,9 @@ fn done(read: ReadId, number: u64) -> Option<ReadOutcome> {
 /// Runs a read after a pause. All followers are contacted, and `quickest` replies first.
 fn read_after_a_pause(leader: &mut Server, read: u64, quickest: ServerId) {
     leader.request_read(ReadId(read)).expect("a leader accepts the request");
-    let rounds = [N2, N3].map(|follower| leader.appends(follower)[0].round);
-    assert_eq!(rounds[0], rounds[1]);
-    leader.step(quickest, reply(term(1)).matching(1).round(rounds[0].0));
+    let seqs = [N2, N3].map(|follower| leader.appends(follower)[0].heartbeat_seq);
+    assert_eq!(seqs[0], seqs[1]);
+    leader.step(quickest, reply(term(1)).matching(1).seq(seqs[0].0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(read), 1)]);
 }
 
@@ -31,10 +31,10 @@ fn a_read_waits_for_heartbeat_acks_from_a_majority() {
     let mut leader = server(1).of(5).steady_leader();
     leader.request_read(READ).expect("a leader accepts the request");
     assert_eq!(leader.take_applies(usize::MAX), []);
-    let round = leader.appends(N2)[0].round;
-    leader.step(N2, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N2)[0].heartbeat_seq;
+    leader.step(N2, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_applies(usize::MAX), [], "two of five");
-    leader.step(N3, reply(term(1)).matching(1).round(round.0));
+    leader.step(N3, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(READ, 1)]);
 }
 
@@ -47,8 +47,8 @@ fn a_followers_request_counts_as_its_heartbeat_ack() {
     leader.request_read_for(N3, ReadId(2)).expect("a leader accepts the request");
     assert_eq!(leader.take_remote_read(), done(ReadId(2), 1));
     assert_eq!(leader.take_applies(usize::MAX), []);
-    let round = leader.appends(N2)[0].round;
-    leader.step(N2, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N2)[0].heartbeat_seq;
+    leader.step(N2, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(1), 1)]);
     leader.send_all();
     leader.request_read_for(N2, ReadId(3)).expect("a leader accepts the request");
@@ -61,10 +61,10 @@ fn a_followers_request_counts_as_only_one_ack() {
     let mut leader = server(1).of(5).steady_leader();
     leader.request_read_for(N2, READ).expect("a leader accepts the request");
     assert_eq!(leader.take_remote_read(), None);
-    let round = leader.appends(N2)[0].round;
-    leader.step(N2, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N2)[0].heartbeat_seq;
+    leader.step(N2, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_remote_read(), None, "the requester counts once");
-    leader.step(N3, reply(term(1)).matching(1).round(round.0));
+    leader.step(N3, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_remote_read(), done(READ, 1));
 }
 
@@ -74,11 +74,11 @@ fn a_followers_read_can_overtake_an_earlier_read() {
     let mut leader = server(1).of(5).steady_leader();
     leader.request_read(ReadId(1)).expect("a leader accepts the request");
     leader.request_read_for(N2, READ).expect("a leader accepts the request");
-    let round = leader.appends(N3)[0].round;
-    leader.step(N3, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N3)[0].heartbeat_seq;
+    leader.step(N3, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_remote_read(), done(READ, 1));
     assert_eq!(leader.take_applies(usize::MAX), []);
-    leader.step(N2, reply(term(1)).matching(1).round(round.0));
+    leader.step(N2, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(1), 1)]);
 }
 
@@ -101,8 +101,8 @@ fn a_followers_read_waits_for_the_noop() {
     leader.sync();
     leader.request_read_for(N2, READ).expect("a leader accepts the request");
     assert_eq!(leader.take_remote_read(), None);
-    let round = leader.appends(N3)[0].round;
-    leader.step(N3, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N3)[0].heartbeat_seq;
+    leader.step(N3, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_remote_read(), done(READ, 1));
 }
 
@@ -122,12 +122,12 @@ fn a_followers_read_fails_when_leadership_ends() {
 fn reads_contact_the_fastest_follower() {
     let mut leader = server(1).with_options(|it| it.heartbeat_ticks = 9).steady_leader();
     read_after_a_pause(&mut leader, 1, N3);
-    leader.step(N2, reply(term(1)).matching(1).round(2));
+    leader.step(N2, reply(term(1)).matching(1).seq(2));
 
     leader.request_read(ReadId(2)).expect("a leader accepts the request");
     assert!(leader.sent(N2).is_empty(), "N3 replied first");
-    let round = leader.appends(N3)[0].round;
-    leader.step(N3, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N3)[0].heartbeat_seq;
+    leader.step(N3, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(2), 1)]);
 
     leader.ticks(2);
@@ -139,10 +139,10 @@ fn reads_contact_the_fastest_follower() {
 fn reads_contact_a_bare_majority() {
     let mut leader = server(1).of(5).steady_leader();
     leader.request_read(ReadId(1)).expect("a leader accepts the request");
-    let round = leader.appends(N2)[0].round;
+    let seq = leader.appends(N2)[0].heartbeat_seq;
     leader.send_all();
     for follower in [5, 4, 3, 2].map(ServerId) {
-        leader.step(follower, reply(term(1)).matching(1).round(round.0));
+        leader.step(follower, reply(term(1)).matching(1).seq(seq.0));
     }
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(1), 1)]);
     leader.request_read(ReadId(2)).expect("a leader accepts the request");
@@ -158,9 +158,9 @@ fn heartbeats_refresh_the_ranking_of_followers() {
     leader.send_all();
     read_after_a_pause(&mut leader, 1, N3);
     leader.ticks(1);
-    let round = leader.appends(N2)[0].round;
-    leader.step(N2, reply(term(1)).matching(1).round(round.0));
-    leader.step(N3, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N2)[0].heartbeat_seq;
+    leader.step(N2, reply(term(1)).matching(1).seq(seq.0));
+    leader.step(N3, reply(term(1)).matching(1).seq(seq.0));
     leader.send_all();
     leader.request_read(ReadId(2)).expect("a leader accepts the request");
     assert_eq!((leader.appends(N2).len(), leader.appends(N3).len()), (1, 0));
@@ -197,15 +197,15 @@ fn a_delayed_read_contacts_all_followers() {
     leader.ticks(1);
     assert!(leader.sent(N3).is_empty(), "the heartbeat may be less than a tick old");
     leader.ticks(1);
-    let round = leader.appends(N3)[0].round;
-    leader.step(N3, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N3)[0].heartbeat_seq;
+    leader.step(N3, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_applies(usize::MAX), [1, 2].map(|read| ready(ReadId(read), 1)));
     leader.send_all();
 
     ask(&mut leader, 3);
     assert!(leader.sent(N2).is_empty(), "N3 has acknowledged the last heartbeat");
-    let round = leader.appends(N3)[0].round;
-    leader.step(N3, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N3)[0].heartbeat_seq;
+    leader.step(N3, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_applies(usize::MAX), [3, 4].map(|read| ready(ReadId(read), 1)));
 
     // The link to N3 is down, so no message to it is taken.
@@ -213,8 +213,8 @@ fn a_delayed_read_contacts_all_followers() {
     leader.ticks(1);
     assert!(leader.sent(N2).is_empty());
     leader.ticks(1);
-    let round = leader.appends(N2)[0].round;
-    leader.step(N2, reply(term(1)).matching(1).round(round.0));
+    let seq = leader.appends(N2)[0].heartbeat_seq;
+    leader.step(N2, reply(term(1)).matching(1).seq(seq.0));
     assert_eq!(leader.take_applies(usize::MAX), [5, 6].map(|read| ready(ReadId(read), 1)));
 }
 
@@ -228,13 +228,13 @@ fn a_live_follower_outranks_a_dead_one() {
         leader.request_read(ReadId(read)).expect("a leader accepts the request");
     }
     leader.ticks(2);
-    let round = leader.appends(N3)[0].round;
-    leader.step(N3, reply(term(1)).round(round.0)); // N2 is dead
+    let seq = leader.appends(N3)[0].heartbeat_seq;
+    leader.step(N3, reply(term(1)).seq(seq.0)); // N2 is dead
     assert_eq!(leader.take_applies(usize::MAX), [1, 2].map(|read| ready(ReadId(read), 1)));
     for read in [3, 4] {
         leader.request_read(ReadId(read)).expect("a leader accepts the request");
     }
-    assert!(leader.appends(N3)[0].round > round);
+    assert!(leader.appends(N3)[0].heartbeat_seq > seq);
 }
 
 /// diss. §6.4: the ack of an earlier heartbeat proves nothing about the time since. The sequence
@@ -243,19 +243,19 @@ fn a_live_follower_outranks_a_dead_one() {
 fn an_ack_confirms_only_reads_that_arrived_before_its_heartbeat() {
     let mut leader = server(1).steady_leader();
     leader.ticks(3);
-    let before = leader.appends(N2)[0].round;
+    let before = leader.appends(N2)[0].heartbeat_seq;
     leader.request_read(READ).expect("a leader accepts the request");
-    leader.step(N2, reply(term(1)).matching(1).round(before.0));
+    leader.step(N2, reply(term(1)).matching(1).seq(before.0));
     assert_eq!(leader.take_applies(usize::MAX), [], "that heartbeat is older than the read");
 
-    let after = leader.appends(N2)[0].round;
+    let after = leader.appends(N2)[0].heartbeat_seq;
     assert!(after > before);
     // Too late for the heartbeat that was just sent.
     leader.request_read(ReadId(41)).expect("a leader accepts the request");
-    leader.step(N2, reply(term(1)).matching(1).round(after.0));
+    leader.step(N2, reply(term(1)).matching(1).seq(after.0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(READ, 1)]);
-    let next = leader.appends(N2)[0].round;
-    leader.step(N2, reply(term(1)).matching(1).round(next.0));
+    let next = leader.appends(N2)[0].heartbeat_seq;
+    leader.step(N2, reply(term(1)).matching(1).seq(next.0));
     assert_eq!(leader.take_applies(usize::MAX), [ready(ReadId(41), 1)]);
 }
 
@@ -267,7 +267,7 @@ fn a_fresh_leader_of_full_servers_answers_reads() {
     candidate.set_free_space(0);
     follower.set_free_space(0);
     let mut leader = candidate.leader();
-    assert!(matches!(leader.propose(command("x")), Err(Refused::NoRoom { .. })));
+    assert!(matches!(leader.propose(command("x")), Err(Refused::NoSpace { .. })));
     leader.request_read(READ).expect("a leader accepts the request");
     leader.sync();
     for _ in 0..3 {
@@ -323,7 +323,7 @@ fn reads_that_arrive_together_share_a_round() {
     }
     let messages = leader.appends(N2);
     assert_eq!(messages.len(), 1);
-    leader.step(N2, reply(term(1)).matching(1).round(messages[0].round.0));
+    leader.step(N2, reply(term(1)).matching(1).seq(messages[0].heartbeat_seq.0));
     assert_eq!(leader.take_applies(usize::MAX).len(), 10);
     assert!(!leader.has_write());
 }
@@ -335,8 +335,8 @@ fn a_fresh_leaders_read_waits_for_its_no_op() {
     let mut leader = server(1).with_log(&[(1, 1), (2, 1)]).leader(); // its no-op is 3@T2
     leader.sync();
     leader.request_read(READ).expect("a leader accepts the request");
-    let round = leader.appends(N2)[0].round;
-    leader.step(N2, reply(term(2)).matching(2).round(round.0));
+    let seq = leader.appends(N2)[0].heartbeat_seq;
+    leader.step(N2, reply(term(2)).matching(2).seq(seq.0));
     assert_eq!(leader.take_applies(usize::MAX), [], "confirmed, but the no-op is not committed");
     leader.step(N2, reply(term(2)).matching(3));
     let applies = leader.take_applies(usize::MAX);
@@ -354,8 +354,8 @@ fn a_read_follows_the_entries_it_must_see() {
     leader.send_all();
     leader.step(N2, reply(term(1)).matching(3));
     leader.request_read(READ).expect("a leader accepts the request");
-    let round = leader.appends(N2)[0].round;
-    leader.step(N2, reply(term(1)).matching(3).round(round.0));
+    let seq = leader.appends(N2)[0].heartbeat_seq;
+    leader.step(N2, reply(term(1)).matching(3).seq(seq.0));
     assert!(matches!(leader.take_applies(1).as_slice(), [Apply::Entry(_)]), "2 of 3");
     assert!(matches!(leader.take_applies(1).as_slice(), [Apply::Entry(_), Apply::Read(_)]));
 }
@@ -384,9 +384,12 @@ fn reads_fail_when_leadership_ends() {
 fn a_heartbeat_ack_of_an_earlier_term_confirms_nothing() {
     let mut leader = server(1).in_term(1).steady_leader();
     leader.request_read(READ).expect("a leader accepts the request");
-    leader.step(N2, reply(term(1)).round(1000));
+    leader.step(N2, reply(term(1)).seq(1000));
     assert_eq!(leader.take_applies(usize::MAX), []);
-    assert!(leader.appends(N2)[0].round > HeartbeatSeq(0), "the read still needs a heartbeat");
+    assert!(
+        leader.appends(N2)[0].heartbeat_seq > HeartbeatSeq(0),
+        "the read still needs a heartbeat"
+    );
 }
 
 /// A cluster of one needs no heartbeat ack, but its no-op must be committed.

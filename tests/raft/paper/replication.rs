@@ -17,13 +17,13 @@ fn ids(messages: &[AppendEntries]) -> Vec<Vec<EntryId>> {
 #[test]
 fn a_heartbeat_checks_the_previous_entry_too() {
     let mut follower = server(2).with_log(&[(1, 1)]);
-    follower.step(LEADER, append(term(2)).after(5, 2).leader_commit(5).round(1));
+    follower.step(LEADER, append(term(2)).after(5, 2).leader_commit(5).seq(1));
     let mismatch = Mismatch { prev_index: index(5), hint: at(1, 1) };
     assert_eq!(follower.append_reply(LEADER).mismatch, Some(mismatch));
     assert_eq!(follower.status().commit_index, index(0));
     // A later check that succeeds clears the mismatch.
-    follower.step(LEADER, append(term(2)).after(5, 2).round(2));
-    follower.step(LEADER, append(term(2)).after(1, 1).round(3));
+    follower.step(LEADER, append(term(2)).after(5, 2).seq(2));
+    follower.step(LEADER, append(term(2)).after(1, 1).seq(3));
     assert_eq!(follower.append_reply(LEADER).mismatch, None);
 }
 
@@ -37,7 +37,7 @@ fn a_leader_probes_with_empty_messages_until_a_match_is_found() {
     assert!(leader.sent(N2).is_empty(), "a probe is in flight");
     leader.ticks(2);
     assert_eq!(ids(&leader.appends(N2)), [[]], "again");
-    leader.step(N2, reply(term(2)).matching(2).round(1));
+    leader.step(N2, reply(term(2)).matching(2).seq(1));
     assert_eq!(ids(&leader.appends(N2)), [[at(3, 2), at(4, 2)]], "one batch");
 }
 
@@ -69,15 +69,15 @@ fn a_full_window_holds_back_entries_and_nothing_else() {
     assert!(leader.sent(N2).is_empty());
 
     leader.request_read(ReadId(1)).expect("a leader accepts the request");
-    let round = leader.appends(N2);
-    assert!(round[0].entries.is_empty() && round[0].round > HeartbeatSeq(0));
-    assert_eq!(round[0].prev, at(4, 1), "follows the last entry sent, to detect a loss");
+    let sent = leader.appends(N2);
+    assert!(sent[0].entries.is_empty() && sent[0].heartbeat_seq > HeartbeatSeq(0));
+    assert_eq!(sent[0].prev, at(4, 1), "follows the last entry sent, to detect a loss");
     leader.ticks(2);
     assert_eq!(leader.appends(N2).len(), 1, "a heartbeat");
     leader.step(N3, reply(term(1)).matching(3));
     assert_eq!(leader.appends(N2)[0].leader_commit, index(3));
 
-    leader.step(N2, reply(term(1)).round(round[0].round.0)); // a heartbeat ack frees no space
+    leader.step(N2, reply(term(1)).seq(sent[0].heartbeat_seq.0)); // a heartbeat ack frees no space
     assert!(leader.sent(N2).is_empty());
     leader.step(N2, reply(term(1)).matching(2)); // 660 bytes are still in flight
     assert_eq!(ids(&leader.appends(N2)), [[at(5, 1)]]);
@@ -212,13 +212,13 @@ fn a_follower_with_waiting_clients_gets_commit_notices_at_once() {
         leader.step(N2, reply(term(1)).matching(last));
         let notice = leader.appends(N3);
         assert_eq!(
-            (notice[0].leader_commit, notice[0].round, notice.len()),
+            (notice[0].leader_commit, notice[0].heartbeat_seq, notice.len()),
             (index(last), HeartbeatSeq(0), 1)
         );
 
         let log: Vec<_> = (1..=last).map(|index| (index, 1)).collect();
         let mut follower = server(3).with_log(&log);
-        follower.step(N1, append(term(1)).after(last, 1).round(1));
+        follower.step(N1, append(term(1)).after(last, 1).seq(1));
         follower.sent(N1);
         follower.step(N1, Message::AppendEntries(notice[0].clone()));
         assert_eq!(follower.status().commit_index, index(last));
@@ -247,7 +247,7 @@ fn a_probe_conveys_no_commit_beyond_its_position() {
     leader.link_renewed(N3);
     let probe = leader.appends(N3).remove(0);
     assert_eq!((probe.prev, probe.leader_commit), (at(1, 1), index(2)));
-    leader.step(N3, reply(term(1)).matching(2).round(probe.round.0));
+    leader.step(N3, reply(term(1)).matching(2).seq(probe.heartbeat_seq.0));
     leader.ticks(1); // this tick sends it commit index 1
     let notice = leader.appends(N3).remove(0);
     assert_eq!((notice.prev, notice.leader_commit), (at(2, 1), index(2)));
@@ -270,7 +270,7 @@ fn notices_are_resent_after_a_reconnect() {
     leader.step(N3, reply(term(1)).matching(2));
     leader.step(N2, reply(term(1)).matching(2));
     assert_eq!(leader.appends(N3)[0].leader_commit, index(2));
-    assert!(leader.appends(N2)[0].round > HeartbeatSeq(1), "the read triggers a heartbeat");
+    assert!(leader.appends(N2)[0].heartbeat_seq > HeartbeatSeq(1), "the read triggers a heartbeat");
 }
 
 /// A follower without waiting clients gets at most one commit notice per tick.
@@ -404,7 +404,7 @@ fn a_follower_that_lost_the_end_of_its_log_is_sent_it_again() {
         follower.sent(LEADER).into_iter().for_each(|message| leader.step(N2, message));
     }
     assert_eq!(follower.log_ids(), [(1, 1), (2, 1)]);
-    let lacks = Event::LacksVouched { follower: N2, last: index(2) };
+    let lacks = Event::LacksAcknowledged { follower: N2, last: index(2) };
     assert!(
         leader.has_event(|it| *it == lacks),
         "a restored old data directory has the same symptom (S45)"

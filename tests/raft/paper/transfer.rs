@@ -36,7 +36,7 @@ fn a_transfer_that_times_out_is_aborted() {
             leader.step(peer, reply(term(1)).matching(1));
         }
     }
-    assert!(leader.has_event(|event| matches!(event, Event::HandoverFailed { .. })));
+    assert!(leader.has_event(|event| matches!(event, Event::TransferFailed { .. })));
     assert!(leader.propose(command("y")).is_ok());
 }
 
@@ -44,7 +44,7 @@ fn a_transfer_that_times_out_is_aborted() {
 #[test]
 fn a_transfer_bypasses_leader_stickiness() {
     let mut successor = server(2).with_log(&[(1, 1)]);
-    successor.step(LEADER, append(term(1)).after(1, 1).round(1));
+    successor.step(LEADER, append(term(1)).after(1, 1).seq(1));
     successor.step(LEADER, timeout_now(term(1)));
     successor.sync();
     let requests = successor.sent(N3);
@@ -52,7 +52,7 @@ fn a_transfer_bypasses_leader_stickiness() {
     assert_eq!((request.term, request.last), (term(2), at(1, 1)));
 
     let mut voter = server(3).with_log(&[(1, 1)]);
-    voter.step(LEADER, append(term(1)).after(1, 1).round(1));
+    voter.step(LEADER, append(term(1)).after(1, 1).seq(1));
     voter.send_all();
     voter.step(N2, request_vote(term(2), at(1, 1)));
     assert!(voter.sent(N2).is_empty(), "an ordinary vote request is ignored");
@@ -65,7 +65,7 @@ fn a_transfer_bypasses_leader_stickiness() {
 #[test]
 fn timeout_now_from_a_non_leader_is_ignored() {
     let mut follower = server(2).with_log(&[(1, 1)]);
-    follower.step(LEADER, append(term(1)).after(1, 1).round(1));
+    follower.step(LEADER, append(term(1)).after(1, 1).seq(1));
     follower.send_all();
     follower.step(N3, timeout_now(term(1)));
     assert_eq!((follower.status().term, follower.role_name()), (term(1), RoleName::Follower));
@@ -85,7 +85,7 @@ fn only_a_live_follower_is_chosen_as_successor() {
     }
     assert_eq!(
         leader.transfer_leadership(Some(N3)),
-        Err(Refused::NobodyIsReady),
+        Err(Refused::NoSuccessor),
         "N3 has been silent"
     );
     assert_eq!(leader.transfer_leadership(None), Ok(N2));

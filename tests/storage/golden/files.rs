@@ -36,7 +36,7 @@ fn a_journal_keeps_its_bytes() {
     let options = journal::Options { segment_bytes: 200, ..journal::Options::new(0x0102_0304, 5) };
     let entry = |index: u64| Entry {
         id: EntryId::new(Term(2), Index(index)),
-        stamp: Timestamp(1000 + index),
+        timestamp: Timestamp(1000 + index),
         payload: Payload::Command(Command::from(&b"command"[..])),
     };
     let hard_state = HardState { current_term: Term(2), voted_for: Some(ServerId(3)) };
@@ -60,7 +60,7 @@ fn a_journal_keeps_its_bytes() {
 fn a_snapshot_file_keeps_its_bytes() {
     let state = replay("v1", &mut Differences::default());
     let last = EntryId::new(Term(2), Index(state.applied_index()));
-    let id = SnapshotId { last, stamp: Timestamp(state.clock_ms()) };
+    let id = SnapshotId { last, timestamp: Timestamp(state.clock_ms()) };
     let open = |disk| Snapshots::open(disk, snapshot::Options::new("golden".to_owned()));
     let disk = MemoryDisk::new();
     let (snapshots, _) = open(disk.clone()).expect("in-memory I/O");

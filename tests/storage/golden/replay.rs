@@ -41,10 +41,10 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
             let (header, revision) = header.split_once('@').unwrap_or((header, "0"));
             let revision = revision.parse().expect("a revision");
             let numbers: Vec<u64> = header.split('/').flat_map(str::parse).collect();
-            let [server, incarnation, serial, low_water_mark] = numbers[..] else {
+            let [server, incarnation, sequence, low_water_mark] = numbers[..] else {
                 panic!("{header} is not four numbers")
             };
-            let request = RequestId { server: server as u32, incarnation, serial };
+            let request = RequestId { server: server as u32, incarnation, sequence };
             let mut command = match json.split_once(' ') {
                 Some(("users", json)) => {
                     encoding::encode_user_change(&serde_json::from_str(json).expect(json), revision)
@@ -214,11 +214,11 @@ fn the_cached_refusal_of_a_large_flush_keeps_its_bytes() {
         Command::SetMany { pairs: (0..=FLUSHED_KEYS_MAX).map(pair).collect(), if_absent: false };
     let mut machine = StateMachine::default();
     let flush = writes::once("c".into(), 1, Command::Flush);
-    for (serial, write) in (1..).zip([writes::single(fill), flush]) {
+    for (sequence, write) in (1..).zip([writes::single(fill), flush]) {
         let mut command = encoding::encode(&write, 0);
-        encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, serial }, serial);
+        encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, sequence }, sequence);
         let body = encoding::decode(&command).expect("a valid entry");
-        machine.apply_body(serial, 0, body, &mut Vec::new());
+        machine.apply_body(sequence, 0, body, &mut Vec::new());
     }
     let (items, records) = (items(&machine), records("snapshot_replies.txt"));
     let all = items.concat();

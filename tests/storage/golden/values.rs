@@ -115,7 +115,7 @@ fn a_control_entry_is_a_fixed_header_followed_by_a_control() {
 /// Entries have their own encoder and decoder, which know some variant numbers.
 #[test]
 fn a_request_is_a_header_followed_by_a_revision_a_tag_and_a_body() {
-    let request = RequestId { server: 0x0403_0201, incarnation: 0x0605, serial: 0x0908 };
+    let request = RequestId { server: 0x0403_0201, incarnation: 0x0605, sequence: 0x0908 };
     let [header_bytes, revision_300, proposal_tag, change_tag] =
         ["request-header", "revision", "proposal", "user-change"]
             .map(|it| pinned("commands.txt", it));

@@ -36,11 +36,11 @@ mod tests {
     use crate::kv::request::encoding::{decode, encode_control, version_needed};
     use crate::kv::request::{Condition, RequestId};
 
-    fn once(serial: u64) -> ByteView {
+    fn once(sequence: u64) -> ByteView {
         let set = Command::set("k".into(), "v".into(), Condition::Always);
         let statement = Statement::in_first(Action::Command(set));
         let mut command = encode(&Proposal::Once { client: "c".into(), sequence: 1, statement }, 0);
-        tag(&mut command, RequestId { server: 1, incarnation: 1, serial }, 1);
+        tag(&mut command, RequestId { server: 1, incarnation: 1, sequence }, 1);
         command
     }
 

@@ -42,7 +42,7 @@ fn version_1_bytes(write: &Proposal) -> Vec<u8> {
     postcard::to_stdvec(&layout).expect("writing to memory cannot fail")
 }
 
-const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, serial: 9 };
+const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, sequence: 9 };
 
 /// The key that the applier should prefetch for a command.
 fn prefetched_key(command: Command) -> Option<Bytes> {
@@ -68,7 +68,7 @@ proptest! {
         prop_assert_eq!(&bytes[HEADER_BYTES..], &version_1_bytes(&write)[..]);
         let overhead = if matches!(write, Proposal::Single(_)) { OVERHEAD_BYTES } else { 0 };
         prop_assert!(bytes.len() <= HEADER_BYTES + Cost::of(&write).bytes + overhead);
-        prop_assert_eq!(check(&bytes), Err(DecodeError::Header { serial: 0, floor: 0 }));
+        prop_assert_eq!(check(&bytes), Err(DecodeError::Header { sequence: 0, low_water_mark: 0 }));
         prop_assert_eq!(decode_untagged(&bytes), Some(write.clone()));
         tag(&mut bytes, REQUEST, 4);
         let key = match &write {
@@ -115,9 +115,9 @@ fn an_invalid_header_is_rejected() {
     let mut bytes = encode(&Proposal::Single(delete), 0).to_vec();
     bytes[20] = 2; // the low-water mark
     bytes[12] = 1; // the sequence number
-    assert_eq!(check(&bytes), Err(DecodeError::Header { serial: 1, floor: 2 }));
+    assert_eq!(check(&bytes), Err(DecodeError::Header { sequence: 1, low_water_mark: 2 }));
     bytes[12..20].fill(0xff);
-    assert_eq!(check(&bytes), Err(DecodeError::Header { serial: u64::MAX, floor: 2 }));
+    assert_eq!(check(&bytes), Err(DecodeError::Header { sequence: u64::MAX, low_water_mark: 2 }));
     assert_eq!(check(&bytes[..27]), Err(DecodeError::Short { bytes: 27 }));
 }
 

@@ -7,7 +7,7 @@ use crate::config::limits::{ARGUMENTS_CEILING, ENTRY_CREATED_BYTES_MAX};
 use crate::kv::tests::bytes;
 use crate::kv::tests::prelude::*;
 
-const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, serial: 9 };
+const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, sequence: 9 };
 
 fn tagged(proposal: Proposal, revision: u64) -> ByteView {
     let mut entry = encoding::encode(&proposal, revision);

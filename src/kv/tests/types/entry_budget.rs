@@ -58,7 +58,7 @@ impl Client {
         };
         let (machine, mut bytes) = (&mut self.server.machine, encoding::encode(&proposal, 0));
         let index = machine.applied_index() + 1;
-        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
+        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, 1);
         machine.apply_encoded(index, 0, &bytes, &mut Vec::new()).reply.expect("it is new")
     }
 }

@@ -117,7 +117,7 @@ impl FullStore {
         };
         let machine = &mut self.client.server.machine;
         let index = machine.applied_index() + 1;
-        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
+        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, 1);
         let applied = machine.apply_encoded(index, machine.clock_ms(), &bytes, &mut Vec::new());
         render(&applied.reply.expect("each request is new"))
     }

@@ -128,7 +128,7 @@ impl Client {
         *now_ms += 1;
         let index = machine.applied_index() + 1;
         let mut bytes = encoding::encode(&proposal, 0);
-        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
+        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, 1);
         let applied = machine.apply_encoded(index, *now_ms, &bytes, &mut self.events);
         applied.reply.expect("each request is new")
     }

@@ -12,7 +12,7 @@ impl Client {
         let mut bytes = encoding::encode_annotated(&proposal, 0, &annotations);
         let (machine, now_ms) = (&mut self.server.machine, self.server.now_ms);
         let index = machine.applied_index() + 1;
-        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, 1);
+        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, 1);
         let applied = machine.apply_encoded(index, now_ms, &bytes, &mut self.events);
         render(&applied.reply.expect("each request is new"))
     }

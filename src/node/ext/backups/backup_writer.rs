@@ -154,7 +154,7 @@ fn relation(node: &Node, place: &Place, index: Index) -> Option<Relation> {
         (None, _) => Relation::Continued,
         (Some(chain), Some(id)) if id == chain.previous => Relation::Continued,
         (Some(chain), Some(id)) if id.last.index > chain.previous.last.index => {
-            if id.stamp < chain.stamp_min { foreign } else { Relation::Continued }
+            if id.timestamp < chain.timestamp_min { foreign } else { Relation::Continued }
         }
         _ => Relation::BeforeGap,
     })

@@ -226,12 +226,13 @@ mod tests {
         log.newest().expect("a writable directory");
         for first in (1..10 * files).step_by(10) {
             let entry = |index| {
-                let (id, stamp) = (EntryId::new(Term(1), Index(index)), Timestamp(1000 * index));
-                Entry { id, stamp, payload: Payload::Noop }
+                let (id, timestamp) =
+                    (EntryId::new(Term(1), Index(index)), Timestamp(1000 * index));
+                Entry { id, timestamp, payload: Payload::Noop }
             };
             let entries: Vec<_> = (first..first + 10).map(entry).collect();
             let header = file::Header::new("c", None, position, &entries);
-            let name = Name { stamp: entries[0].stamp, index: Index(first), nonce: 0 };
+            let name = Name { timestamp: entries[0].timestamp, index: Index(first), nonce: 0 };
             log.write(name, &header, &entries).expect("a writable directory");
             position = header.last;
         }

@@ -187,8 +187,8 @@ impl LogArchiver {
                 (it.name, it.header.previous, it.extensions + 1, it.entries.clone())
             }
             _ => {
-                let (index, stamp) = (new_entries[0].id.index, new_entries[0].stamp);
-                (Name { stamp, index, nonce: fastrand::u32(..) }, self.position, 0, Vec::new())
+                let (index, timestamp) = (new_entries[0].id.index, new_entries[0].timestamp);
+                (Name { timestamp, index, nonce: fastrand::u32(..) }, self.position, 0, Vec::new())
             }
         };
         entries.extend(new_entries);
@@ -208,7 +208,7 @@ impl LogArchiver {
     }
 
     fn publish(&self, node: &Node) {
-        let empty = Start { previous: self.position.id, stamp_min: self.position.id.stamp };
+        let empty = Start { previous: self.position.id, timestamp_min: self.position.id.timestamp };
         let chain = self.newest.as_ref().map_or(empty, |it| it.header.chain);
         if node.backups.archive.record_progress(self.position.index(), chain) {
             self.backup_writer.notify();

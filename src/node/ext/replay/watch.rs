@@ -109,7 +109,8 @@ mod tests {
     fn a_death_among_short_entries_is_narrowed_down_at_the_next_start() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let id = |index| EntryId::new(Term(1), Index(index));
-        let entry = |index| Entry { id: id(index), stamp: Timestamp(1), payload: Payload::Noop };
+        let entry =
+            |index| Entry { id: id(index), timestamp: Timestamp(1), payload: Payload::Noop };
         let recorded = || ApplyingFile::in_directory(directory.path()).read();
         let run_until_2 = || {
             let mut watch = ReplayWatch::start(directory.path(), Index(3));

@@ -10,11 +10,11 @@ fn id(index: u64, term: u64) -> EntryId {
 }
 
 fn entry(index: u64, term: u64) -> Entry {
-    Entry { id: id(index, term), stamp: Timestamp(index), payload: Payload::Noop }
+    Entry { id: id(index, term), timestamp: Timestamp(index), payload: Payload::Noop }
 }
 
 fn snapshot_id(last: EntryId) -> SnapshotId {
-    SnapshotId { last, stamp: Timestamp(last.index.0) }
+    SnapshotId { last, timestamp: Timestamp(last.index.0) }
 }
 
 /// Restarted with a snapshot up to 4 and a log up to 10, all of term 2 and committed up to 8.
@@ -33,8 +33,8 @@ fn survivor() -> Server {
 }
 
 fn append(term: u64, prev: EntryId, entries: Vec<Entry>) -> MessageBatch {
-    let (term, leader_commit, round) = (Term(term), Index::ZERO, HeartbeatSeq(0));
-    let request = AppendEntries { term, prev, entries, leader_commit, round };
+    let (term, leader_commit, heartbeat_seq) = (Term(term), Index::ZERO, HeartbeatSeq(0));
+    let request = AppendEntries { term, prev, entries, leader_commit, heartbeat_seq };
     MessageBatch { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
 }
 
@@ -53,7 +53,7 @@ fn install(last: EntryId, term_start: EntryId) -> MessageBatch {
 
 #[test]
 fn a_leader_that_lacks_committed_entries_changes_nothing() {
-    let reused_id = Entry { stamp: Timestamp(99), ..entry(7, 2) };
+    let reused_id = Entry { timestamp: Timestamp(99), ..entry(7, 2) };
     for (what, batch) in [
         ("an entry", append(3, id(7, 2), vec![entry(8, 3)])),
         ("the previous entry", append(3, id(8, 3), Vec::new())),

@@ -173,7 +173,7 @@ impl From<Refused> for AdmissionError {
     fn from(refused: Refused) -> AdmissionError {
         match refused {
             Refused::NotLeader { hint } => AdmissionError::NotLeader { hint },
-            Refused::NoRoom { .. } => AdmissionError::DiskFull,
+            Refused::NoSpace { .. } => AdmissionError::DiskFull,
             other => AdmissionError::Refused(other),
         }
     }

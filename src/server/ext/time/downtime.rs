@@ -73,7 +73,7 @@ impl Time {
 impl Server {
     /// Adds this server's estimate of log time to a vote or a read index.
     pub(in crate::server) fn attach_log_time(&self, outgoing: &mut MessageBatch) {
-        let is_read_index = |it: &_| matches!(it, PeerMessage::ReadAnswer { .. });
+        let is_read_index = |it: &_| matches!(it, PeerMessage::ReadIndexReply { .. });
         if (outgoing.gateway.iter().any(is_read_index) || vote_in(outgoing).is_some())
             && let now @ Clocks { wall_ms: Some(_), .. } = self.read_clocks()
         {

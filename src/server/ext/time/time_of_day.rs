@@ -54,7 +54,7 @@ impl Time {
     pub(in crate::server) fn attach_correction(&self, outgoing: &mut Vec<PeerMessage>, term: Term) {
         let Some(LoggedOffset { index, .. }) = self.logged_in(term) else { return };
         let is_lower = |message: &PeerMessage| match message {
-            PeerMessage::ReadAnswer { read_index, .. } => *read_index < index,
+            PeerMessage::ReadIndexReply { read_index, .. } => *read_index < index,
             _ => false,
         };
         if outgoing.iter().any(is_lower) {

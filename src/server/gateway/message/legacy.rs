@@ -22,9 +22,9 @@ const CORRECTION_INCARNATION: u64 = u64::MAX;
 pub(crate) enum WireMessage {
     Forward { incarnation: u64, attempt: u64, part: u64, commands: Vec<Command> },
     ForwardRefused { incarnation: u64, attempt: u64 },
-    ReadQuestion { question: ReadRequestId },
-    ReadAnswer { question: ReadRequestId, read_index: Index },
-    ReadRefused { question: ReadRequestId },
+    ReadIndexRequest { request: ReadRequestId },
+    ReadIndexReply { request: ReadRequestId, read_index: Index },
+    ReadRefused { request: ReadRequestId },
     StateHash { index: Index, hash: u64 },
     Space(Space),
     Budget(MemberBudget),
@@ -41,21 +41,21 @@ impl From<PeerMessage> for WireMessage {
             PeerMessage::ForwardRefused { incarnation, attempt } => {
                 Self::ForwardRefused { incarnation, attempt }
             }
-            PeerMessage::ReadQuestion { question } => Self::ReadQuestion { question },
-            PeerMessage::ReadAnswer { question, read_index } => {
-                Self::ReadAnswer { question, read_index }
+            PeerMessage::ReadIndexRequest { request } => Self::ReadIndexRequest { request },
+            PeerMessage::ReadIndexReply { request, read_index } => {
+                Self::ReadIndexReply { request, read_index }
             }
-            PeerMessage::ReadRefused { question } => Self::ReadRefused { question },
+            PeerMessage::ReadRefused { request } => Self::ReadRefused { request },
             PeerMessage::StateHash { index, hash } => Self::StateHash { index, hash },
             PeerMessage::Space(space) => Self::Space(space),
             PeerMessage::LogTime { term, time } => {
-                let question = ReadRequestId { incarnation: LOG_TIME_INCARNATION, serial: time.0 };
-                Self::ReadAnswer { question, read_index: Index(term.0) }
+                let request = ReadRequestId { incarnation: LOG_TIME_INCARNATION, sequence: time.0 };
+                Self::ReadIndexReply { request, read_index: Index(term.0) }
             }
             PeerMessage::TimeCorrection { term, index } => {
-                let question =
-                    ReadRequestId { incarnation: CORRECTION_INCARNATION, serial: term.0 };
-                Self::ReadAnswer { question, read_index: index }
+                let request =
+                    ReadRequestId { incarnation: CORRECTION_INCARNATION, sequence: term.0 };
+                Self::ReadIndexReply { request, read_index: index }
             }
             PeerMessage::Budget(report) => match report.limits {
                 Some(limits) => Self::Limits(report, limits),
@@ -75,17 +75,17 @@ impl From<WireMessage> for PeerMessage {
             WireMessage::ForwardRefused { incarnation, attempt } => {
                 Self::ForwardRefused { incarnation, attempt }
             }
-            WireMessage::ReadQuestion { question } => Self::ReadQuestion { question },
-            WireMessage::ReadAnswer { question, read_index } => match question.incarnation {
+            WireMessage::ReadIndexRequest { request } => Self::ReadIndexRequest { request },
+            WireMessage::ReadIndexReply { request, read_index } => match request.incarnation {
                 LOG_TIME_INCARNATION => {
-                    Self::LogTime { term: Term(read_index.0), time: Timestamp(question.serial) }
+                    Self::LogTime { term: Term(read_index.0), time: Timestamp(request.sequence) }
                 }
                 CORRECTION_INCARNATION => {
-                    Self::TimeCorrection { term: Term(question.serial), index: read_index }
+                    Self::TimeCorrection { term: Term(request.sequence), index: read_index }
                 }
-                _ => Self::ReadAnswer { question, read_index },
+                _ => Self::ReadIndexReply { request, read_index },
             },
-            WireMessage::ReadRefused { question } => Self::ReadRefused { question },
+            WireMessage::ReadRefused { request } => Self::ReadRefused { request },
             WireMessage::StateHash { index, hash } => Self::StateHash { index, hash },
             WireMessage::Space(space) => Self::Space(space),
             WireMessage::Budget(report) => Self::Budget(report),

@@ -18,7 +18,7 @@ pub struct ReadRequestId {
     /// The requester's incarnation.
     pub incarnation: u64,
     /// A sequence number that increases within the incarnation.
-    pub serial: u64,
+    pub sequence: u64,
 }
 
 /// The messages that one server sends another at once. The transport makes a frame of them.
@@ -62,15 +62,15 @@ pub enum PeerMessage {
     /// A ReadIndex request (diss. §6.4): which index must the sender apply before it serves the
     /// reads that it holds now? It goes to the leader of the sender's term, and so also counts as a
     /// heartbeat ack (`raft::read_index`).
-    ReadQuestion { question: ReadRequestId },
+    ReadIndexRequest { request: ReadRequestId },
     /// The reply to a ReadIndex request.
-    ReadAnswer {
-        question: ReadRequestId,
+    ReadIndexReply {
+        request: ReadRequestId,
         /// The reads may execute on a store that has applied this index.
         read_index: Index,
     },
     /// The receiver of a ReadIndex request is not the leader, so the sender should retry.
-    ReadRefused { question: ReadRequestId },
+    ReadRefused { request: ReadRequestId },
     /// The hash of the sender's state machine, for the receiver to compare with its own.
     StateHash {
         /// The index of the last entry applied.
@@ -127,7 +127,7 @@ impl PeerMessage {
             PeerMessage::Forward { incarnation, commands, .. } => {
                 commands.iter().try_for_each(|command| check_command(from, *incarnation, command))
             }
-            PeerMessage::ReadAnswer { read_index: index, .. }
+            PeerMessage::ReadIndexReply { read_index: index, .. }
             | PeerMessage::TimeCorrection { index, .. }
             | PeerMessage::StateHash { index, .. }
                 if index.0 > NUMBER_MAX =>

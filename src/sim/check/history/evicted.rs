@@ -25,10 +25,10 @@ impl HistoryChecker<'_> {
         if machine.cluster().version() < since::EVICTED_CLIENTS {
             return Ok(());
         }
-        for (serial, write) in (1..).zip(executed) {
+        for (sequence, write) in (1..).zip(executed) {
             let mut command = encoding::encode(&write, 0);
-            let request = RequestId { server: u32::MAX, incarnation: 1, serial };
-            encoding::tag(&mut command, request, serial);
+            let request = RequestId { server: u32::MAX, incarnation: 1, sequence };
+            encoding::tag(&mut command, request, sequence);
             let (index, now_ms) = (machine.applied_index() + 1, machine.clock_ms());
             let body = encoding::decode(&command).expect("it was just encoded");
             let applied = machine.apply_body(index, now_ms, body, &mut Vec::new());

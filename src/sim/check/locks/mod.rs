@@ -87,7 +87,7 @@ impl LockChecker {
 
     /// Fails if the state machine and the model reply differently.
     fn execute(&mut self, entry: &Entry) -> CheckResult {
-        let (index, log_ms, events) = (entry.id.index.0, entry.stamp.0, &mut Vec::new());
+        let (index, log_ms, events) = (entry.id.index.0, entry.timestamp.0, &mut Vec::new());
         (self.model.index, self.model.log_ms) = (index, log_ms);
         let Payload::Command(command) = &entry.payload else {
             self.machine.apply_leader_entry(index, log_ms, None, events);

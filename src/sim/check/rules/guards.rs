@@ -54,7 +54,7 @@ impl Rules<'_> {
 
     fn check_old_incarnation(&mut self) {
         let mut copy = self.server.gateway().clone();
-        let request = ReadRequestId { incarnation: copy.incarnation() - 1, serial: u64::MAX };
+        let request = ReadRequestId { incarnation: copy.incarnation() - 1, sequence: u64::MAX };
         copy.handle_read_refused(request);
         let is_ignored = copy == *self.server.gateway();
         self.require(is_ignored, "A refusal for an earlier incarnation is ignored", || {
@@ -67,11 +67,16 @@ impl Rules<'_> {
         if raft.commit_index() == Index::ZERO {
             return;
         }
-        let (term, round) = (Term(raft.current_term().0 + 1), HeartbeatSeq(0));
+        let (term, heartbeat_seq) = (Term(raft.current_term().0 + 1), HeartbeatSeq(0));
         // The second heartbeat contradicts nothing, but the server must have stopped listening.
         for prev in [EntryId::new(term, raft.commit_index()), raft.log().last()] {
-            let append =
-                AppendEntries { term, prev, entries: vec![], leader_commit: Index::ZERO, round };
+            let append = AppendEntries {
+                term,
+                prev,
+                entries: vec![],
+                leader_commit: Index::ZERO,
+                heartbeat_seq,
+            };
             let raft = vec![Message::AppendEntries(append)];
             copy.receive(leader, MessageBatch { raft, gateway: vec![] });
         }
@@ -92,9 +97,10 @@ impl Rules<'_> {
         });
         let matched = progress(&copy).map(|it| it.match_index);
         let Some(prev_index) = probe.filter(|_| probe == matched) else { return };
-        let (term, round, match_index) = (copy.current_term(), HeartbeatSeq(0), Index::ZERO);
+        let (term, heartbeat_seq, match_index) =
+            (copy.current_term(), HeartbeatSeq(0), Index::ZERO);
         let mismatch = Some(Mismatch { prev_index, hint: EntryId::ZERO });
-        let reply = AppendEntriesReply { term, round, match_index, mismatch };
+        let reply = AppendEntriesReply { term, heartbeat_seq, match_index, mismatch };
         copy.step(follower, Message::AppendEntriesReply(reply));
         let is_reset = progress(&copy).is_none_or(|it| it.match_index == Index::ZERO);
         self.require(is_reset, "A lost log no longer counts as a copy", || {

@@ -46,7 +46,7 @@ impl Rules<'_> {
     pub(super) fn note_leader_event(&mut self, event: &Event) {
         match event {
             Event::Joins { .. } => self.own.leader.learner_target = self.own.last_index,
-            Event::HandsOver { .. } | Event::HandoverFailed { .. } => {
+            Event::TransferStarted { .. } | Event::TransferFailed { .. } => {
                 self.own.leader.transfer_ticks = None;
             }
             _ => {}

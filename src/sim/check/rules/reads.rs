@@ -70,21 +70,21 @@ impl Rules<'_> {
         let (arrival, reads) = (self.arrival(), &mut self.own.reads);
         for message in &batch.raft {
             if let Message::AppendEntriesReply(reply) = message
-                && reply.round > HeartbeatSeq(0)
+                && reply.heartbeat_seq > HeartbeatSeq(0)
             {
                 let ack = &mut reads.heartbeat_acks[position(from)];
-                *ack = (reply.term, reply.round).max(*ack);
+                *ack = (reply.term, reply.heartbeat_seq).max(*ack);
             }
         }
         for message in &batch.gateway {
             match *message {
-                PeerMessage::ReadQuestion { question } => {
-                    reads.peer_requests.entry((from, question)).or_insert(arrival);
+                PeerMessage::ReadIndexRequest { request } => {
+                    reads.peer_requests.entry((from, request)).or_insert(arrival);
                 }
-                PeerMessage::ReadAnswer { question, read_index }
-                    if question.incarnation == self.server.gateway().incarnation() =>
+                PeerMessage::ReadIndexReply { request, read_index }
+                    if request.incarnation == self.server.gateway().incarnation() =>
                 {
-                    let lowest = reads.read_indexes.entry(question.serial).or_insert(read_index);
+                    let lowest = reads.read_indexes.entry(request.sequence).or_insert(read_index);
                     *lowest = read_index.min(*lowest);
                     reads.stalled_ticks = 0;
                 }
@@ -97,17 +97,17 @@ impl Rules<'_> {
         for message in &batch.raft {
             if let Message::AppendEntries(append) = message {
                 let last = &mut self.own.reads.last_heartbeat;
-                *last = (append.term, append.round).max(*last);
+                *last = (append.term, append.heartbeat_seq).max(*last);
             }
         }
         for message in &batch.gateway {
             match *message {
-                PeerMessage::ReadQuestion { question } => {
-                    self.own.reads.last_request = question.serial;
+                PeerMessage::ReadIndexRequest { request } => {
+                    self.own.reads.last_request = request.sequence;
                     self.own.reads.stalled_ticks = 0;
                 }
-                PeerMessage::ReadAnswer { question, .. } => {
-                    let arrival = self.own.reads.peer_requests.get(&(to, question)).copied();
+                PeerMessage::ReadIndexReply { request, .. } => {
+                    let arrival = self.own.reads.peer_requests.get(&(to, request)).copied();
                     let is_confirmed = arrival.is_some_and(|it| self.has_led_since(it, to));
                     self.require(is_confirmed, CONFIRMED_LATER, || {
                         format!("sends {to} {message:?}, for a request with {arrival:?}")

@@ -49,8 +49,8 @@ impl Rules<'_> {
         self.cluster.predecessors.insert(request, previous);
 
         let mark = encoding::low_water_mark(&command.0);
-        let first = previous.map_or(mark, |it| it.serial + 1);
-        let skipped = (first..request.serial).find(|it| self.is_pending(*it));
+        let first = previous.map_or(mark, |it| it.sequence + 1);
+        let skipped = (first..request.sequence).find(|it| self.is_pending(*it));
         self.require(skipped.is_none(), "An attempt skips no pending write", || {
             format!("forwards {request:?} in attempt {attempt}, but not {skipped:?}")
         });
@@ -61,7 +61,7 @@ impl Rules<'_> {
                 && !self.is_pending(*sequence)
                 && self.log.executed_at(&self.request(*sequence)).is_none()
         };
-        let abandoned = (mark..request.serial).find(is_abandoned);
+        let abandoned = (mark..request.sequence).find(is_abandoned);
         self.require(abandoned.is_none(), "The low-water mark passes an abandoned write", || {
             format!("forwards {request:?} with the mark {mark}, after abandoning {abandoned:?}")
         });
@@ -71,7 +71,7 @@ impl Rules<'_> {
     pub(super) fn check_appended_write(&mut self, entry: &Entry) {
         let Payload::Command(command) = &entry.payload else { return };
         let Ok(request) = encoding::request_id(&command.0) else { return };
-        if request == self.request(request.serial) {
+        if request == self.request(request.sequence) {
             self.check_sent(request, command);
         } else if let Some(&Some(previous)) = self.cluster.predecessors.get(&request) {
             let is_in_log = self.log.is_in_log(self.raft(), &previous);
@@ -83,7 +83,7 @@ impl Rules<'_> {
 
     fn check_sent(&mut self, request: RequestId, command: &Command) {
         if let Some(origin) = self.server.gateway().origin_of(request)
-            && self.own.writes.sent.insert(request.serial, origin).is_none()
+            && self.own.writes.sent.insert(request.sequence, origin).is_none()
         {
             self.own.requests.mark_sent(origin);
         }
@@ -112,17 +112,17 @@ impl Rules<'_> {
     pub(super) fn own_write(&self, entry: &Entry) -> Option<(u64, (ClientId, Slot))> {
         let Payload::Command(command) = &entry.payload else { return None };
         let request = encoding::request_id(&command.0).ok();
-        let request = request.filter(|it| *it == self.request(it.serial))?;
-        let sent = self.own.writes.sent.get(&request.serial).copied();
-        Some((request.serial, sent.or(self.server.gateway().origin_of(request))?))
+        let request = request.filter(|it| *it == self.request(it.sequence))?;
+        let sent = self.own.writes.sent.get(&request.sequence).copied();
+        Some((request.sequence, sent.or(self.server.gateway().origin_of(request))?))
     }
 
     fn is_pending(&self, sequence: u64) -> bool {
         self.server.gateway().is_pending(self.request(sequence))
     }
 
-    fn request(&self, serial: u64) -> RequestId {
+    fn request(&self, sequence: u64) -> RequestId {
         let incarnation = self.server.gateway().incarnation();
-        RequestId { server: self.raft().id().0, incarnation, serial }
+        RequestId { server: self.raft().id().0, incarnation, sequence }
     }
 }

@@ -79,7 +79,7 @@ impl ElectionChecker {
             | Message::InstallSnapshotReply(_)
             | Message::TimeoutNow(_)
             | Message::TransferVote(_)
-            | Message::Settled(_) => {}
+            | Message::FullyReplicated(_) => {}
         }
     }
 

@@ -72,8 +72,8 @@ impl ReplicationChecker {
         match message {
             Message::AppendEntries(append) => {
                 let received = &mut self.peers[usize::from(from)].received_sequence;
-                *received = (*received).max((append.term, append.round));
-                expected.last_append = Some((append.term, append.round));
+                *received = (*received).max((append.term, append.heartbeat_seq));
+                expected.last_append = Some((append.term, append.heartbeat_seq));
             }
             // A server that starts to campaign drops the pending replies of the old term.
             Message::TimeoutNow(request) if request.term >= raft.current_term() => {
@@ -88,19 +88,19 @@ impl ReplicationChecker {
         match message {
             Message::AppendEntries(append) => {
                 peer.ticks_since_append = 0;
-                if append.round > HeartbeatSeq(0) {
+                if append.heartbeat_seq > HeartbeatSeq(0) {
                     peer.ticks_since_ack_request = 0;
                 }
                 let last = append.prev.index.plus(append.entries.len() as u64);
                 peer.sent_commit = (append.term, append.leader_commit.min(last));
-                peer.sent_sequence = peer.sent_sequence.max((append.term, append.round));
+                peer.sent_sequence = peer.sent_sequence.max((append.term, append.heartbeat_seq));
                 Ok(())
             }
             Message::AppendEntriesReply(reply) => {
                 let (term, sequence) = peer.received_sequence;
                 let received = if term == reply.term { sequence } else { HeartbeatSeq(0) };
                 ensure(
-                    reply.round <= received,
+                    reply.heartbeat_seq <= received,
                     "A heartbeat ack matches a heartbeat of its term",
                     || {
                         let (id, to) = (raft.id(), id_of(to));
@@ -122,7 +122,7 @@ impl ReplicationChecker {
         raft: &Raft,
     ) -> CheckResult {
         match message {
-            PeerMessage::ReadAnswer { read_index: index, .. }
+            PeerMessage::ReadIndexReply { read_index: index, .. }
             | PeerMessage::TimeCorrection { index, .. }
                 if raft.is_leader() =>
             {
@@ -149,7 +149,7 @@ impl ReplicationChecker {
                 Ok(())
             }
             // This takes a follower that has lost synced data, which no simulated disk does.
-            Event::LacksSettled { follower, last } => {
+            Event::LacksFullyReplicated { follower, last } => {
                 ensure(false, "Compaction keeps what a follower needs", || {
                     format!("{} has compacted up to {last}, which {follower} lacks", raft.id())
                 })

@@ -39,7 +39,7 @@ fn check_random_journal(seed: u64) -> usize {
     recovery::create(&disk, options.journal_id).expect("an empty disk");
     let (mut snapshot, mut term, mut tasks) = (SnapshotId::NONE, Term(1), 0);
     let (mut journal, _) = recovery::open(disk.clone(), options, snapshot).expect("a journal");
-    let (mut log, stamp) = (Vec::<Entry>::new(), Timestamp(1));
+    let (mut log, timestamp) = (Vec::<Entry>::new(), Timestamp(1));
     for step in 0..40_u8 {
         let (length, mut base) = (log.len() as u64, None);
         match below(10) {
@@ -48,12 +48,12 @@ fn check_random_journal(seed: u64) -> usize {
             2..=4 => log.truncate(below(length + 1) as usize),
             5 => {
                 let index = snapshot.last.index.plus(1 + below(length + 3));
-                snapshot = SnapshotId { last: EntryId::new(term, index), stamp };
+                snapshot = SnapshotId { last: EntryId::new(term, index), timestamp };
                 (base, log) = (Some(snapshot), Vec::new());
             }
             6 if length > 0 => {
                 let at = below(length) as usize;
-                snapshot = SnapshotId { last: log[at].id, stamp };
+                snapshot = SnapshotId { last: log[at].id, timestamp };
                 log.drain(..=at);
                 journal.snapshot_published(snapshot);
             }
@@ -61,7 +61,7 @@ fn check_random_journal(seed: u64) -> usize {
         }
         let entry = |offset| Entry {
             id: EntryId::new(term, snapshot.last.index.plus(log.len() as u64 + offset)),
-            stamp,
+            timestamp,
             payload: Payload::Command([step; 20].as_slice().into()),
         };
         let entries: Vec<Entry> = (1..2 + below(4)).map(entry).collect();
@@ -75,7 +75,7 @@ fn check_random_journal(seed: u64) -> usize {
         assert_eq!(compare(&disk, &options, snapshot), log);
         // The journal may not continue these snapshots.
         let last = EntryId::new(term, snapshot.last.index.plus(below(8)));
-        compare(&disk, &options, SnapshotId { last, stamp });
+        compare(&disk, &options, SnapshotId { last, timestamp });
         compare(&disk, &options, SnapshotId::NONE);
     }
     tasks

@@ -4,7 +4,7 @@
 use raft_server::raft::event::Event;
 use raft_server::raft::message::{FullyReplicated, Message};
 use raft_server::raft::types::ServerId;
-use raft_server::raft::{Apply, ConnectionId};
+use raft_server::raft::{Apply, ConnectionId, Options};
 
 use super::{commit_up_to, takes_snapshot};
 use crate::support::*;
@@ -12,13 +12,14 @@ use crate::support::*;
 /// A learner that joins the three voters.
 const N4: ServerId = ServerId(4);
 
+fn tail(bytes: u64) -> impl FnOnce(&mut Options) {
+    move |options| options.snapshots.fully_replicated_tail_bytes = bytes
+}
+
 /// Memory keeps the entries that some follower still lacks.
 #[test]
 fn fully_replicated_entries_are_compacted_without_a_snapshot() {
-    let mut leader = server(1)
-        .with_log(&[(1, 1), (2, 1), (3, 1)])
-        .with_options(|options| options.snapshots.settled_tail_bytes = 0)
-        .leader();
+    let mut leader = server(1).with_log(&[(1, 1), (2, 1), (3, 1)]).with_options(tail(0)).leader();
     commit_up_to(&mut leader, 4);
     leader.step(N3, reply(term(2)).matching(2));
     leader.ticks(1);
@@ -33,12 +34,12 @@ fn fully_replicated_entries_are_compacted_without_a_snapshot() {
 /// outside Raft's fault model, but the leader must not panic. It takes a snapshot for the follower.
 #[test]
 fn a_follower_that_lost_compacted_entries_gets_a_new_snapshot() {
-    let mut follower =
-        server(2).in_term(1).with_options(|options| options.snapshots.settled_tail_bytes = 0);
+    let mut follower = server(2).in_term(1).with_options(tail(0));
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).leader_commit(2));
     follower.sync();
     follower.take_applies(usize::MAX);
-    follower.step(LEADER, Message::Settled(FullyReplicated { term: term(1), index: index(2) }));
+    follower
+        .step(LEADER, Message::FullyReplicated(FullyReplicated { term: term(1), index: index(2) }));
     follower.ticks(1);
     assert_eq!(follower.log_ids(), []);
     let mut leader = follower.leader();
@@ -57,10 +58,7 @@ fn a_follower_that_lost_compacted_entries_gets_a_new_snapshot() {
 /// It rejects each heartbeat, even while its snapshot is being written.
 #[test]
 fn a_follower_that_lost_compacted_entries_costs_one_snapshot() {
-    let mut leader = server(1)
-        .with_log(&[(1, 1), (2, 1), (3, 1)])
-        .with_options(|options| options.snapshots.settled_tail_bytes = 0)
-        .leader();
+    let mut leader = server(1).with_log(&[(1, 1), (2, 1), (3, 1)]).with_options(tail(0)).leader();
     let write = |leader: &mut Server, last: u64| {
         commit_up_to(leader, last);
         leader.step(N3, reply(term(2)).matching(last));
@@ -94,7 +92,7 @@ fn a_learner_is_sent_only_one_snapshot() {
     let mut leader = server(1)
         .with_log(&[(1, 1), (2, 1), (3, 1)])
         .with_options(|options| {
-            options.snapshots.settled_tail_bytes = 100;
+            options.snapshots.fully_replicated_tail_bytes = 100;
             options.snapshots.catch_up_bytes_max = 1_000_000;
         })
         .leader();
@@ -127,10 +125,7 @@ fn a_learner_is_sent_only_one_snapshot() {
 /// there is no newer one.
 #[test]
 fn the_log_is_kept_for_a_follower_that_lost_its_log() {
-    let mut leader = server(1)
-        .with_log(&[(1, 1), (2, 1), (3, 1)])
-        .with_options(|options| options.snapshots.settled_tail_bytes = 100)
-        .leader();
+    let mut leader = server(1).with_log(&[(1, 1), (2, 1), (3, 1)]).with_options(tail(100)).leader();
     let write = |leader: &mut Server, last: u64| {
         commit_up_to(leader, last);
         leader.ticks(2);
@@ -157,10 +152,7 @@ fn the_log_is_kept_for_a_follower_that_lost_its_log() {
 /// compacted those entries early and has no snapshot of them.
 #[test]
 fn a_leader_survives_a_follower_that_loses_entries_and_goes_silent() {
-    let mut leader = server(1)
-        .with_log(&[(1, 1), (2, 1), (3, 1)])
-        .with_options(|options| options.snapshots.settled_tail_bytes = 100)
-        .leader();
+    let mut leader = server(1).with_log(&[(1, 1), (2, 1), (3, 1)]).with_options(tail(100)).leader();
     commit_up_to(&mut leader, 4);
     leader.step(N3, reply(term(2)).matching(4));
     leader.ticks(2);
@@ -178,7 +170,9 @@ fn a_leader_survives_a_follower_that_loses_entries_and_goes_silent() {
         leader.ticks(2);
     }
     assert_eq!(leader.log_ids()[0], (5, 2), "earlier entries were fully replicated");
-    assert!(leader.has_event(|event| matches!(event, Event::LacksSettled { follower: N3, .. })));
+    assert!(
+        leader.has_event(|event| matches!(event, Event::LacksFullyReplicated { follower: N3, .. }))
+    );
     leader.link_renewed(N3);
     reject(&mut leader);
     leader.take_snapshot();
@@ -192,8 +186,7 @@ fn a_leader_survives_a_follower_that_loses_entries_and_goes_silent() {
 /// with server 4 as a voter, and must be able to send it the log.
 #[test]
 fn nothing_is_fully_replicated_before_the_no_op_is_committed() {
-    let mut follower =
-        server(2).in_term(1).with_options(|options| options.snapshots.settled_tail_bytes = 0);
+    let mut follower = server(2).in_term(1).with_options(tail(0));
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).leader_commit(2));
     follower.sync();
     let mut leader = follower.leader();
@@ -203,7 +196,7 @@ fn nothing_is_fully_replicated_before_the_no_op_is_committed() {
     leader.ticks(4);
     let replicated = |leader: &mut Server| {
         leader.sent(N3).iter().find_map(|message| match message {
-            Message::Settled(replicated) => Some(replicated.index),
+            Message::FullyReplicated(replicated) => Some(replicated.index),
             _ => None,
         })
     };
@@ -218,14 +211,14 @@ fn nothing_is_fully_replicated_before_the_no_op_is_committed() {
 /// replicated.
 #[test]
 fn a_follower_keeps_what_others_may_lack() {
-    let mut follower =
-        server(2).in_term(1).with_options(|options| options.snapshots.settled_tail_bytes = 0);
+    let mut follower = server(2).in_term(1).with_options(tail(0));
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1)]).leader_commit(2));
     follower.sync();
     follower.take_applies(usize::MAX);
     follower.ticks(1);
     assert_eq!(follower.log_ids(), [(1, 1), (2, 1)]);
-    follower.step(LEADER, Message::Settled(FullyReplicated { term: term(1), index: index(1) }));
+    follower
+        .step(LEADER, Message::FullyReplicated(FullyReplicated { term: term(1), index: index(1) }));
     assert_eq!(follower.ticks_until_due(), 1, "compaction is due");
     follower.ticks(1);
     assert_eq!(follower.log_ids(), [(2, 1)]);
@@ -235,12 +228,11 @@ fn a_follower_keeps_what_others_may_lack() {
 /// too, because after a crash the leader would need whatever is missing there.
 #[test]
 fn followers_are_notified_of_the_fully_replicated_index() {
-    let mut leader =
-        server(1).with_options(|options| options.snapshots.settled_tail_bytes = 0).steady_leader();
+    let mut leader = server(1).with_options(tail(0)).steady_leader();
     let notified = |leader: &mut Server| {
         leader.ticks(3);
         leader.sent(N3).into_iter().find_map(|message| match message {
-            Message::Settled(replicated) => Some(replicated.index.0),
+            Message::FullyReplicated(replicated) => Some(replicated.index.0),
             _ => None,
         })
     };

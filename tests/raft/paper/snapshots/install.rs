@@ -134,7 +134,7 @@ fn a_suffix_that_agrees_is_kept() {
     let mut follower = installed(&log);
     assert_eq!(follower.log_ids(), [(6, 2), (7, 3)]);
     assert!(follower.take_write(usize::MAX).is_none(), "the suffix is already durable");
-    follower.step(LEADER, append(term(3)).after(5, 2).entries(&[(6, 2)]).round(1));
+    follower.step(LEADER, append(term(3)).after(5, 2).entries(&[(6, 2)]).seq(1));
     assert_eq!(follower.log_ids(), [(6, 2), (7, 3)], "replication continues after the snapshot");
 }
 
@@ -217,7 +217,7 @@ fn an_old_snapshot_changes_nothing() {
 fn a_snapshot_outlives_the_leader_that_sent_it() {
     let mut follower = about_to_install(&[(1, 1)]);
     let (transfer, snapshot) = follower.store_chunks().expect("all chunks have arrived");
-    follower.step(N3, append(term(4)).round(1));
+    follower.step(N3, append(term(4)).seq(1));
     follower.snapshot_installed(transfer, snapshot, 2500);
     assert_eq!(follower.log().last(), at(5, 2));
     follower.sync();

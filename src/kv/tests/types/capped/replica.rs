@@ -84,7 +84,7 @@ impl Replica {
     pub(super) fn apply(&mut self, text: &str, proposal: &Proposal) -> Outcome {
         let (index, now_ms) = (self.next_index(), self.machine.clock_ms() + 1);
         let mut bytes = encoding::encode(proposal, 0);
-        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, serial: index }, index);
+        encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, index);
         let (body, mut events) = (encoding::decode_committed(index, &bytes), Vec::new());
         let budget = self.machine.cluster().entry_budget();
         let time_max = Duration::from_millis(self.slowdown_max * u64::from(budget.time_ms));

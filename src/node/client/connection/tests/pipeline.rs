@@ -40,7 +40,7 @@ impl Driver {
             panic!("the last request is no write: {:?}", self.requests)
         };
         let mut command = byteview::ByteView::new(&command.0);
-        encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, serial: 1 }, 1);
+        encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, sequence: 1 }, 1);
         let Some(Proposal::Transaction { watches, .. }) = encoding::decode_untagged(&command)
         else {
             panic!("the last write is no transaction")

@@ -63,7 +63,7 @@ mod tests {
     fn items(entries: impl IntoIterator<Item = (u64, Payload)>) -> Vec<String> {
         let entries = (1..).zip(entries).map(|(index, (term, payload))| Entry {
             id: EntryId::new(Term(term), Index(index)),
-            stamp: Timestamp(0),
+            timestamp: Timestamp(0),
             payload,
         });
         let log =

@@ -209,7 +209,7 @@ fn class(message: &Message) -> Option<Class> {
         | Message::RequestVoteReply(_)
         | Message::TransferVote(_)
         | Message::TimeoutNow(_) => Class::Election,
-        Message::Settled(_) => return None,
+        Message::FullyReplicated(_) => return None,
     })
 }
 
@@ -232,8 +232,8 @@ mod tests {
 
     /// Receives `count` ReadIndex requests from a peer, and commits as often.
     fn serve(dashboard: &Records, from: u32, count: usize) {
-        let question = ReadRequestId { incarnation: 1, serial: 1 };
-        let requests = vec![PeerMessage::ReadQuestion { question }; count];
+        let request = ReadRequestId { incarnation: 1, sequence: 1 };
+        let requests = vec![PeerMessage::ReadIndexRequest { request }; count];
         dashboard.timeline.record_messages(ServerId(from), &[], &requests, Duration::ZERO, false);
         (0..count).for_each(|_| record(&dashboard.timeline, Event::Committed { index: Index(1) }));
     }

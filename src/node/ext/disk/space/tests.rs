@@ -120,7 +120,7 @@ fn a_snapshot_in_progress_does_not_make_the_disk_full() {
 fn leader_with(payloads: Vec<Payload>, snapshots: SnapshotOptions) -> Server {
     let entry = |(index, payload)| Entry {
         id: EntryId::new(Term(1), Index(index)),
-        stamp: Timestamp(1),
+        timestamp: Timestamp(1),
         payload,
     };
     let entries = (1..).zip(payloads).map(entry).collect();

@@ -94,7 +94,7 @@ fn reply(node: &Node, result: Result<&'static str, raft::Refused>) -> Reply {
         Err(raft::Refused::NotLeader { hint: None }) => {
             Reply::no_leader("no leader is known; nothing was done")
         }
-        Err(raft::Refused::NobodyIsReady) => {
+        Err(raft::Refused::NoSuccessor) => {
             Reply::busy("no such follower is ready to take over; nothing was done")
         }
         Err(raft::Refused::ChangeUnderWay) => Reply::busy(

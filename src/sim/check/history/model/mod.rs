@@ -134,10 +134,10 @@ impl ReferenceModel {
     /// Whether the last entry's request is to be executed: it is not a duplicate, and not below its
     /// gateway's low-water mark.
     pub fn admit(&mut self, request: RequestId, low_water_mark: u64) -> bool {
-        let RequestId { server, incarnation, serial } = request;
+        let RequestId { server, incarnation, sequence } = request;
         let mark = self.low_water_marks.entry(server).or_default();
         *mark = (*mark).max((incarnation, low_water_mark));
-        (incarnation, serial) >= *mark && self.executed.insert(request)
+        (incarnation, sequence) >= *mark && self.executed.insert(request)
     }
 
     /// Executes the last entry's proposal, if possible with the choices of the outcome `seen`.
