@@ -8,7 +8,7 @@ use super::dedup::{OnceTable, Sessions};
 use super::execution::{Exceeded, Execution};
 use super::read_keys::ScriptReads;
 use super::reply::Reply;
-use super::request::encoding::{EntryBody, Header, legacy};
+use super::request::encoding::{EntryBody, Header, version_1};
 use super::request::{Action, Command, Proposal, RequestId, Statement};
 use super::scripting::ScriptLog;
 use super::store::leases::Author;
@@ -132,7 +132,7 @@ impl StateMachine {
         revision: u64,
         proposal: Proposal,
     ) -> Reply {
-        if entry.version < since::PROPOSALS && !legacy::can_express(&proposal) {
+        if entry.version < since::PROPOSALS && !version_1::can_express(&proposal) {
             return Reply::error("ERR this command needs cluster version 6");
         }
         match proposal {

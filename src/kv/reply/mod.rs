@@ -11,12 +11,12 @@
 //! |---|---|
 //! | `error.rs`, `message.rs` | the errors; their codes and messages |
 //! | `read.rs` | the results of a read that are not a reply yet |
-//! | `legacy.rs` | the form in which a cached reply is stored and hashed |
+//! | `stored_form.rs` | the form in which a cached reply is stored and hashed |
 
 mod error;
-pub(crate) mod legacy;
 pub(crate) mod message;
 mod read;
+pub(crate) mod stored_form;
 
 pub use error::{Error, InvalidRequest, Refused, TransactionError, Unknown};
 pub(crate) use read::{ReadResult, SlowQuery, Supervisor, TooOld};

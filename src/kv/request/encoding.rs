@@ -23,9 +23,9 @@
 
 mod bounded;
 mod failed;
-pub(crate) mod legacy;
 #[cfg(test)]
 mod tests;
+pub(crate) mod version_1;
 
 use std::fmt::Display;
 
@@ -144,7 +144,7 @@ pub fn encode(proposal: &Proposal, revision: u64) -> ByteView {
         Proposal::Single(Statement { database: Database::FIRST, action: Action::Command(it) }) => {
             encode_body(revision, &(COMMAND_TAG, it))
         }
-        _ => legacy::encode(proposal, revision)
+        _ => version_1::encode(proposal, revision)
             .unwrap_or_else(|| encode_body(revision, &(PROPOSAL_TAG, proposal))),
     }
 }
@@ -291,7 +291,7 @@ fn decode_proposal(command: &ByteView, body: &[u8]) -> Option<Proposal> {
             }
             _ => None,
         }),
-        _ => legacy::decode(body),
+        _ => version_1::decode(body),
     }
 }
 

@@ -136,7 +136,7 @@ impl Release {
     fn knows_action(self, action: &Action) -> bool {
         match action {
             Action::Command(command) => self.knows(COMMANDS, command),
-            // An action may write its query in a legacy form.
+            // An action may write its query in the form of cluster version 1.
             Action::Query(_) => to_bytes(action)[1] < QUERIES[self.0],
             Action::Script(script) => self.knows(SCRIPT_ACTIONS, script),
             Action::Call(call) => {

@@ -1,7 +1,7 @@
 //! What servers send each other besides Raft's messages: forwarded writes, ReadIndex requests, log
 //! time, state hashes, disk usage and budgets.
 
-pub(crate) mod legacy;
+pub(crate) mod wire;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -37,7 +37,7 @@ impl MessageBatch {
 
 /// A message to another server that is not for its Raft core.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "legacy::WireMessage", into = "legacy::WireMessage")]
+#[serde(from = "wire::WireMessage", into = "wire::WireMessage")]
 pub enum PeerMessage {
     /// Writes for the leader to append. The leader accepts part `n` of an attempt only after part
     /// `n - 1`, and no part after one that it has refused. So one gateway's writes enter the log in
