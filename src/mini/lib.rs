@@ -9,13 +9,3 @@ pub mod raft;
 pub fn verified_index(raft: &raft::Raft) -> raft::types::Index {
     raft.verified_index()
 }
-
-/// The full server adds the names of its earlier releases to the core. We need none here.
-mod compat {
-    pub mod raft {
-        pub mod membership {}
-        pub mod message {}
-        pub mod read_index {}
-        pub mod types {}
-    }
-}

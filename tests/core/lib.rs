@@ -40,13 +40,3 @@ mod dashboard {
 mod config {
     pub mod naming;
 }
-
-/// The full server adds the names of its earlier releases to the core. These tests need none.
-mod compat {
-    pub mod raft {
-        pub mod membership {}
-        pub mod message {}
-        pub mod read_index {}
-        pub mod types {}
-    }
-}

@@ -37,9 +37,6 @@ const GRADER_HEADER: &str = "\
 
 const FORWARDING_TESTS: &str = "tests/course/forwarding/tests.rs";
 
-/// Starts the last item of the small server's library. A copy has nothing that refers to it.
-const EMPTY_COMPAT: &str = "\n/// The full server adds the names of its earlier releases";
-
 const EXTENSIONS: &str = "src/raft/ext/mod.rs";
 
 /// Modules below `tests/raft/paper` that test what no student writes.
@@ -100,9 +97,7 @@ fn add_workspace(files: &mut Files) -> Result<(), String> {
     let lock = package::lock_file(&text(files, "Cargo.lock")?);
     let workspace = package::workspace_manifest(&text(files, "Cargo.toml")?)?;
     let server = package::server_manifest(&text(files, "src/mini/Cargo.toml")?);
-    let library = text(files, "src/mini/lib.rs")?;
-    let (core, _) = library.split_once(EMPTY_COMPAT).ok_or("the small server has no `compat`")?;
-    let library = core.to_owned() + SOURCE_HASH;
+    let library = text(files, "src/mini/lib.rs")? + SOURCE_HASH;
     put(files, "Cargo.lock", lock);
     put(files, "Cargo.toml", workspace);
     put(files, ".cargo/config.toml", package::cargo_config());
@@ -137,8 +132,7 @@ fn shorten(files: &mut Files, exercise: &Exercise) -> Result<(), String> {
         files.retain(|file, _| !file.with_extension("").starts_with(&path));
     }
     for (_, file) in files.iter_mut().filter(|(path, _)| path.starts_with("src/raft")) {
-        let source = without_mutant_names(&String::from_utf8_lossy(&file.bytes));
-        file.bytes = without_compat(&source).into_bytes();
+        file.bytes = without_mutant_names(&String::from_utf8_lossy(&file.bytes)).into_bytes();
     }
     let extensions = merge(files, Path::new(EXTENSIONS))?;
     put(files, EXTENSIONS, extensions);
@@ -153,19 +147,6 @@ fn shorten(files: &mut Files, exercise: &Exercise) -> Result<(), String> {
 pub(super) fn without_mutant_names(source: &str) -> String {
     let is_kept = |line: &&str| !line.trim_start().starts_with("// Mutant: ");
     source.split_inclusive('\n').filter(is_kept).collect()
-}
-
-/// Removes the lines that re-export the names from earlier releases.
-fn without_compat(source: &str) -> String {
-    let mut kept = String::new();
-    for line in source.split_inclusive('\n') {
-        if line.starts_with("pub use crate::compat::") {
-            kept.truncate(kept.trim_end_matches("#[doc(hidden)]\n").len());
-        } else if line != "\n" || !kept.ends_with("\n\n") {
-            kept += line;
-        }
-    }
-    kept
 }
 
 /// What the grader knows about the exercise. A hidden mutant can be in any exercise's function.
