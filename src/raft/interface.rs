@@ -27,7 +27,7 @@
 //! | `take_applies` | the state machine | `mod` |
 //! | `take_remote_read` | the server that requested the read | `read_index` |
 //! | `take_snapshot_work` | the snapshot worker | `snapshot/install_snapshot` |
-//! | `take_events` | logs and traces | `mod` |
+//! | `take_events` | logs and traces; optional | `mod` |
 
 use thiserror::Error;
 

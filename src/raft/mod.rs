@@ -99,6 +99,9 @@ use self::quorum::Membership;
 use self::timer::Rng;
 use self::types::{HardState, Index, ServerId, Term, Timestamp};
 
+/// Far more events than one input causes, so a caller that takes them after each input loses none.
+const EVENTS_MAX: usize = 1024;
+
 /// One server's Raft state: the "State" box of Figure 2, followed by what the paper leaves out.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raft {
@@ -153,7 +156,7 @@ pub struct Raft {
     // For observers (`inspect`).
     /// The highest commit index received from a leader. It can be beyond the end of the log.
     leader_commit: Index,
-    events: Vec<Event>,
+    events: VecDeque<Event>,
     last_checked: LastChecked,
 }
 
@@ -220,7 +223,7 @@ impl Raft {
             commit_rate: CommitRate::default(),
             log_time: Timestamp::default(),
             leader_commit: Index::ZERO,
-            events: Vec::new(),
+            events: VecDeque::new(),
             last_checked: LastChecked::default(),
             log,
             options,
@@ -376,12 +379,16 @@ impl Raft {
         !self.events.is_empty()
     }
 
-    /// Takes the events recorded since the last call, for logs and traces.
+    /// Takes the events recorded since the last call, for logs and traces. Calling this is
+    /// optional, because only the newest 1024 events are kept.
     pub fn take_events(&mut self) -> Vec<Event> {
-        std::mem::take(&mut self.events)
+        std::mem::take(&mut self.events).into()
     }
 
     fn record(&mut self, event: Event) {
-        self.events.push(event);
+        if self.events.len() == EVENTS_MAX {
+            self.events.pop_front();
+        }
+        self.events.push_back(event);
     }
 }

@@ -40,8 +40,9 @@ const FORWARDING_TESTS: &str = "tests/course/forwarding/tests.rs";
 const EXTENSIONS: &str = "src/raft/ext/mod.rs";
 
 /// Modules below `tests/raft/paper` that test what no student writes.
-const OMITTED_TESTS: [&str; 6] = [
+const OMITTED_TESTS: [&str; 7] = [
     "membership",
+    "memory",
     "snapshots/fully_replicated",
     "snapshots/schedule",
     "snapshots/sending",

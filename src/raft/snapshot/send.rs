@@ -87,22 +87,24 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else { return };
         let base = self.log.base().index;
         let (snapshot, bytes) = (self.snapshots.newest, self.snapshots.newest_file_bytes);
+        let mut events = Vec::new();
         for (&follower, progress) in &mut leader.progress {
             if progress.next_index > base || progress.is_sending_snapshot() {
                 continue;
             }
             if snapshot.last.index >= base {
                 progress.send_snapshot(snapshot, bytes);
-                self.events.push(Event::SendsSnapshot { follower, snapshot, bytes });
+                events.push(Event::SendsSnapshot { follower, snapshot, bytes });
             } else {
                 // The log was compacted early, so every voter had these entries. If this server
                 // lacks them, it rejects the probe and `ext::lost_log` takes over.
                 progress.probe_forward(base.next());
                 if !leader.read_replicas.contains(&follower) {
-                    self.events.push(Event::LacksFullyReplicated { follower, last: base });
+                    events.push(Event::LacksFullyReplicated { follower, last: base });
                 }
             }
         }
+        events.into_iter().for_each(|event| self.record(event));
     }
 
     /// Whether `take_messages(to)` would return a chunk, whose bytes must be read from disk.

@@ -9,6 +9,7 @@
 mod durability;
 mod elections;
 mod membership;
+mod memory;
 mod reads;
 mod replication;
 mod snapshots;
