@@ -66,7 +66,10 @@ run_lint_clippy() {
         tests/course/grade.rs
 }
 
-run_lint_docs() { RUSTDOCFLAGS="-D warnings" cargo doc --profile test --no-deps; }
+run_lint_docs() {
+    RUSTDOCFLAGS="-D warnings" check cargo doc --profile test --no-deps
+    RUSTDOCFLAGS="-D warnings" check cargo doc --profile mini --no-deps --package raft-mini
+}
 
 run_lint_tidy() { cargo test --test tidy; }
 

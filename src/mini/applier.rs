@@ -5,12 +5,12 @@
 //! soon as it learns that they are committed.
 
 use crossbeam_channel::Sender;
-use raft_mini::raft::types::{Entry, EntryId, Payload};
-use raft_mini::raft::{Apply, ReadOutcome};
 
 use crate::line::Reply;
 use crate::machine::StateMachine;
 use crate::node::{Node, State};
+use crate::raft::types::{Entry, EntryId, Payload};
+use crate::raft::{Apply, ReadOutcome};
 
 const BATCH_BYTES_MAX: usize = 1 << 20;
 

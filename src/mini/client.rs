@@ -13,14 +13,14 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 
 use crossbeam_channel::bounded;
-use raft_mini::raft::types::{Command, Index};
-use raft_mini::raft::{Raft, ReadId, Refused};
 
 use crate::config::Config;
 use crate::line::{self, Reply, Word};
 use crate::listener;
 use crate::machine::{Request, StateMachine};
 use crate::node::Node;
+use crate::raft::types::{Command, Index};
+use crate::raft::{Raft, ReadId, Refused};
 
 const CLIENTS_MAX: usize = 256;
 const DEADLINE: Duration = Duration::from_secs(5);

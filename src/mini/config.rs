@@ -1,36 +1,46 @@
 //! The command line.
 
-use std::ffi::OsString;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 
-use raft_mini::raft::types::ServerId;
+use crate::raft::types::ServerId;
 
-pub const USAGE: &str = "\
-usage: mini --id N --log FILE --clients ADDRESSES --peers ADDRESSES [--init] [--machine kv|queue]
+const USAGE: &str = "\
+usage: mini --id N --log FILE --clients ADDRESSES --peers ADDRESSES [--init] [--machine NAME]
 
   --id N       which of the servers this is, counting from 1
   --log FILE   where it keeps its term, its vote and its log
   --clients    the HOST:PORT of each server for clients, separated by commas
   --peers      the HOST:PORT of each server for the other servers
   --init       create FILE if it is missing; only for the first start of a new cluster
-  --machine    the state machine to replicate (default: kv)";
+  --machine    the state machine to replicate";
 
 const SERVERS_MAX: usize = 9;
 
+/// Which server this is, where its log is, and the addresses of all servers.
 pub struct Config {
-    pub id: ServerId,
-    pub log: PathBuf,
-    pub init: bool,
+    pub(crate) id: ServerId,
+    pub(crate) log: PathBuf,
+    pub(crate) init: bool,
+    /// The `NAME` of the state machine to replicate.
     pub machine: String,
     client_addresses: Vec<SocketAddr>,
     peer_addresses: Vec<SocketAddr>,
 }
 
 impl Config {
-    pub fn parse(mut arguments: impl Iterator<Item = OsString>) -> Result<Config, String> {
+    /// Reads the command line: `--id N --log FILE --clients ADDRESSES --peers ADDRESSES [--init]
+    /// [--machine NAME]`. If it is invalid, this prints the usage and exits with code 2.
+    pub fn from_args(default_machine: &str) -> Config {
+        Config::parse(default_machine.to_owned()).unwrap_or_else(|error| {
+            eprintln!("mini: {error}\n\n{USAGE} (default: {default_machine})");
+            std::process::exit(2)
+        })
+    }
+
+    fn parse(mut machine: String) -> Result<Config, String> {
         let (mut id, mut log, mut clients, mut peers) = (None, None, None, None);
-        let (mut init, mut machine) = (false, "kv".to_owned());
+        let (mut init, mut arguments) = (false, std::env::args_os().skip(1));
         while let Some(option) = arguments.next() {
             let mut value = || arguments.next().ok_or(format!("{option:?} needs a value"));
             match option.to_str() {
@@ -64,26 +74,26 @@ impl Config {
     }
 
     /// All servers of the cluster.
-    pub fn servers(&self) -> impl Iterator<Item = ServerId> {
+    pub(crate) fn servers(&self) -> impl Iterator<Item = ServerId> {
         (1..=self.peer_addresses.len() as u32).map(ServerId)
     }
 
     /// All servers but this one.
-    pub fn peers(&self) -> impl Iterator<Item = ServerId> {
+    pub(crate) fn peers(&self) -> impl Iterator<Item = ServerId> {
         self.servers().filter(|server| *server != self.id)
     }
 
-    pub fn client_address(&self, server: ServerId) -> SocketAddr {
+    pub(crate) fn client_address(&self, server: ServerId) -> SocketAddr {
         self.client_addresses[server.0 as usize - 1]
     }
 
-    pub fn peer_address(&self, server: ServerId) -> SocketAddr {
+    pub(crate) fn peer_address(&self, server: ServerId) -> SocketAddr {
         self.peer_addresses[server.0 as usize - 1]
     }
 
     /// What must never change about a server, and what all servers must agree on. Servers that
     /// disagree about the size of the cluster would count majorities that need not overlap.
-    pub fn describe(&self, server: ServerId) -> String {
+    pub(crate) fn describe(&self, server: ServerId) -> String {
         format!("server {} of {} ({})", server.0, self.peer_addresses.len(), self.machine)
     }
 }

@@ -12,7 +12,7 @@ const WORDS_MAX: usize = 1024;
 /// one from a `&str`, a `String` or a `Vec<u8>`.
 pub type Word = byteview::ByteView;
 
-pub struct Line {
+pub(crate) struct Line {
     /// The words, or the error to reply with. A blank line or a comment has no words.
     pub words: Result<Vec<Word>, Reply>,
     /// LF or CR LF. The reply uses the same.
@@ -22,7 +22,7 @@ pub struct Line {
 }
 
 /// Reads one line. A line without a line feed may have been cut short, so it is never returned.
-pub fn read(reader: &mut impl BufRead) -> io::Result<Option<Line>> {
+pub(crate) fn read(reader: &mut impl BufRead) -> io::Result<Option<Line>> {
     let mut bytes = Vec::new();
     reader.take(LINE_BYTES_MAX as u64).read_until(b'\n', &mut bytes)?;
     let ending = if bytes.ends_with(b"\r\n") { "\r\n" } else { "\n" };
@@ -92,25 +92,32 @@ fn unquote(quote: u8, mut text: &[u8]) -> Result<(Vec<u8>, &[u8]), &'static str>
     }
 }
 
+/// The reply to one request.
 pub enum Reply {
+    /// Any bytes. They are quoted unless they are plain text.
     Text(Word),
+    /// A number.
     Integer(i64),
+    /// No value.
     Nil,
     /// Not quoted, so a line must not contain a client's bytes.
     Lines(Vec<String>),
-    /// The code says what happened to the request; see `client`. The text is not quoted either.
+    /// The request has failed.
     Error {
+        /// One word in upper case, which says what happened to the request; see `client.rs`.
         code: &'static str,
+        /// The explanation. It is not quoted either.
         text: String,
     },
 }
 
 impl Reply {
+    /// A [`Reply::Error`].
     pub fn error(code: &'static str, text: impl Into<String>) -> Reply {
         Reply::Error { code, text: text.into() }
     }
 
-    pub fn encode(&self, ending: &str) -> Vec<u8> {
+    pub(crate) fn encode(&self, ending: &str) -> Vec<u8> {
         let text = match self {
             Reply::Text(value) => format!("+{}", quote_if_needed(value)),
             Reply::Integer(number) => format!(":{number}"),

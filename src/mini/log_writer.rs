@@ -6,14 +6,14 @@
 
 use std::{io, process};
 
-use raft_mini::raft::Recovered;
-use raft_mini::raft::types::{Entry, HardState};
 use serde::{Deserialize, Serialize};
 
 use crate::config::Config;
 use crate::log_file::LogFile;
 use crate::machine::StateMachine;
 use crate::node::Node;
+use crate::raft::Recovered;
+use crate::raft::types::{Entry, HardState};
 
 const BATCH_BYTES_MAX: usize = 4 << 20;
 

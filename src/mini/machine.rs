@@ -2,7 +2,7 @@
 //!
 //! Raft only makes every server agree on a list of byte strings. This trait gives them a meaning.
 //! Nothing else in the server knows about keys or values, so to replicate something else, implement
-//! the trait and add a line to `main`. `kv` and `queue` are two examples.
+//! the trait and call [`serve`](crate::serve). `kv.rs` and `queue.rs` are two examples.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -36,7 +36,9 @@ pub trait StateMachine: Default {
 
 /// A parsed request.
 pub enum Request<M: StateMachine> {
+    /// It goes through the log, and runs on every server.
     Write(M::Write),
+    /// It runs only on the leader.
     Read(M::Read),
 }
 

@@ -1,105 +1,19 @@
-//! A small, complete key-value server on the Raft core. Start reading here.
-//!
-//! The core (`src/raft`) decides everything and does no I/O. It sits behind one mutex, and each of
-//! the threads around it has one job:
-//!
-//! ```text
-//! client thread ── propose ─▶ ┌─────────────┐ ──▶ log writer ───▶ append, fsync
-//! ticker ───────── tick ────▶ │ Mutex<Raft> │ ──▶ peer sender ──▶ socket     (one per peer)
-//! peer receiver ── step ────▶ └─────────────┘ ──▶ applier ──────▶ client thread ──▶ socket
-//!                                      crossbeam channels
-//! ```
-//!
-//! The channels only wake a thread, or carry a reply to a client thread. All other data stays in
-//! the core until a thread takes it.
-//!
-//! | file | what it shows |
-//! |---|---|
-//! | `node` | the mutex, and how the threads wake each other |
-//! | `client`, `line` | a request becomes a proposal or a read, and waits for its reply |
-//! | `ticker` | time |
-//! | `log_writer`, `log_file` | durability, and recovery after a crash |
-//! | `peer_sender`, `peer_receiver` | messages between servers |
-//! | `applier` | committed entries become replies |
-//! | `machine`, `kv`, `queue` | what is replicated: a trait and two implementations |
-//! | `config`, `listener` | the command line; accepting connections |
-//!
-//! Reads and writes are linearizable, and a write is on a majority of disks before it is
-//! acknowledged. There are no snapshots, so the log only grows. There are no membership changes.
-//! There is no forwarding, so a follower tells its clients where the leader is. There is no
-//! authentication either, so run this only on a machine or a network that you trust.
+//! The small server as a program, with two state machines. Start reading at `lib.rs`.
 
-mod applier;
-mod client;
-mod config;
 mod kv;
-mod line;
-mod listener;
-mod log_file;
-mod log_writer;
-mod machine;
-mod node;
-mod peer_receiver;
-mod peer_sender;
 mod queue;
-mod ticker;
 
-use std::hash::{BuildHasher, RandomState};
-use std::{io, process, thread};
-
-use raft_mini::raft::quorum::Membership;
-use raft_mini::raft::{Options, Raft};
-
-use crate::config::Config;
-use crate::machine::StateMachine;
-use crate::node::Node;
+use raft_mini::machine::{self, StateMachine};
+use raft_mini::{Config, line, serve};
 
 fn main() {
-    env_logger::init_from_env(env_logger::Env::default().default_filter_or("info"));
-    // A server with a dead thread must not keep running: it could stay leader and never reply.
-    std::panic::set_hook(Box::new(|panic| {
-        eprintln!("mini: {panic}");
-        process::abort()
-    }));
-    let config = Config::parse(std::env::args_os().skip(1)).unwrap_or_else(|error| {
-        eprintln!("mini: {error}\n\n{}", config::USAGE);
-        process::exit(2)
-    });
+    let config = Config::from_args(kv::KeyValue::NAME);
     let result = match config.machine.as_str() {
-        kv::KeyValue::NAME => serve::<kv::KeyValue>(config),
         queue::Queue::NAME => serve::<queue::Queue>(config),
-        other => Err(io::Error::other(format!("there is no state machine called {other:?}"))),
+        _ => serve::<kv::KeyValue>(config),
     };
     if let Err(error) = result {
         eprintln!("mini: {error}");
-        process::exit(1);
+        std::process::exit(1);
     }
-}
-
-/// Recovers the server's state and starts all of its threads. It returns only if that fails.
-fn serve<M: StateMachine>(config: Config) -> io::Result<()> {
-    let (file, recovered) = log_writer::recover(&config)?;
-    let clients = listener::bind(config.client_address(config.id))?;
-    let peers = listener::bind(config.peer_address(config.id))?;
-    log::info!("{} starts with {} entries in its log", config.id, recovered.entries.len());
-
-    // Servers need different seeds, or their election timeouts would be equal (§5.2).
-    let seed = RandomState::new().hash_one(config.id);
-    let membership = Membership::new(config.servers());
-    let raft = Raft::new(config.id, membership, Options::default(), recovered, seed);
-    let node = &Node::<M>::new(config, raft);
-
-    // No thread ever ends. There is no orderly shutdown, because the server has to survive
-    // `kill -9` anyway.
-    thread::scope(|scope| {
-        scope.spawn(move || ticker::run(node));
-        scope.spawn(move || log_writer::run(node, file));
-        scope.spawn(move || applier::run(node));
-        for peer in node.config.peers() {
-            scope.spawn(move || peer_sender::run(node, peer));
-        }
-        scope.spawn(move || peer_receiver::listen(node, peers));
-        scope.spawn(move || client::listen(node, clients));
-    });
-    Ok(())
 }

@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
 use parking_lot::Mutex;
-use raft_mini::raft::event::Event;
-use raft_mini::raft::types::{EntryId, ServerId};
-use raft_mini::raft::{Raft, ReadId};
 
 use crate::config::Config;
 use crate::line::Reply;
 use crate::machine::StateMachine;
+use crate::raft::event::Event;
+use crate::raft::types::{EntryId, ServerId};
+use crate::raft::{Raft, ReadId};
 
 /// One server.
 pub struct Node<M: StateMachine> {

@@ -6,15 +6,15 @@
 use std::io::{self, BufReader, ErrorKind, Read};
 use std::net::{TcpListener, TcpStream};
 
-use raft_mini::raft::ConnectionId;
-use raft_mini::raft::message::Message;
-use raft_mini::raft::types::{Payload, ServerId};
 use serde::de::DeserializeOwned;
 
 use crate::listener;
 use crate::machine::StateMachine;
 use crate::node::Node;
 use crate::peer_sender::{Handshake, IO_TIMEOUT};
+use crate::raft::ConnectionId;
+use crate::raft::message::Message;
+use crate::raft::types::{Payload, ServerId};
 
 const CONNECTIONS_MAX: usize = 64;
 /// Well above the largest AppendEntries: `Options::append_bytes_max`, or one long line.

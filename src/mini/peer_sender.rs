@@ -12,11 +12,11 @@ use std::net::TcpStream;
 use std::thread;
 use std::time::Duration;
 
-use raft_mini::raft::types::ServerId;
 use serde::{Deserialize, Serialize};
 
 use crate::machine::StateMachine;
 use crate::node::Node;
+use crate::raft::types::ServerId;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const RECONNECT_DELAY: Duration = Duration::from_millis(50);

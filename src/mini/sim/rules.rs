@@ -10,7 +10,6 @@ use raft_mini::raft::message::{AppendEntries, AppendEntriesReply, Message};
 use raft_mini::raft::message::{RequestVote, RequestVoteReply};
 use raft_mini::raft::types::{Entry, EntryId, Index, Payload, ServerId};
 use raft_mini::raft::{Raft, ReadOutcome, RoleName};
-use raft_mini::verified_index;
 
 use crate::cluster::{self, Action, BATCH_BYTES_MAX, ELECTION_TICKS, Packet, Server, Step, View};
 use crate::properties::{BOUNDED, Check, ensure, is_majority};
@@ -99,7 +98,7 @@ fn check_receipt(server: &mut Server, input: &Input, packet: &Packet) -> Check {
         ensure!(!old.is_leader() || new.has_new_timeout(), WAITS, blame "become_follower",
             "{id} stops leading, but does not restart its election timer");
         // This message may have verified entries again, so a copy gets a message that cannot.
-        if verified_index(&server.raft) > Index::ZERO {
+        if server.raft.verified_index() > Index::ZERO {
             let mut copy = server.raft.clone();
             let refusal = RequestVoteReply { term: term.next(), granted: false };
             copy.step(*from, Message::RequestVoteReply(refusal));
@@ -139,7 +138,7 @@ fn check_receipt(server: &mut Server, input: &Input, packet: &Packet) -> Check {
 
 /// A server in Figure 2 replies at once, so the figure has no such state to reset.
 fn check_reset(raft: &Raft, function: &str) -> Check {
-    ensure!(verified_index(raft) == Index::ZERO, RESETS, blame format!("{function} enter_term"),
+    ensure!(raft.verified_index() == Index::ZERO, RESETS, blame format!("{function} enter_term"),
         "{} keeps its `verified_index` in a new term; `enter_term` resets it", raft.id());
     Ok(())
 }

@@ -187,7 +187,7 @@ impl Raft {
     }
 
     /// The index up to which the log is known to match that of this term's leader.
-    pub(crate) fn verified_index(&self) -> Index {
+    pub fn verified_index(&self) -> Index {
         self.verified_index
     }
 
