@@ -48,6 +48,12 @@
 //! The library exports the core, the simulator's entry point and the manual. To study the server,
 //! read its source.
 //!
+//! # Embedding
+//!
+//! To replicate a state machine of your own, depend on the package `raft-mini` in `src/mini`. It
+//! has the same core and a small server, with 23 dependencies instead of over 140.
+//! [Your own state machine](docs::state_machine) shows how.
+//!
 //! # Example: three servers in memory
 //!
 //! [`Raft`] does no I/O. Its caller supplies the inputs and carries out the outputs, so one loop

@@ -3,6 +3,7 @@
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod failed_sync;
+mod tutorial;
 
 use std::fs;
 use std::path::Path;
@@ -41,32 +42,6 @@ fn the_tests_of_the_packages_that_include_the_core_pass() {
     // `core-tests` is another build of tests that run anyway.
     let core_tests = cfg!(full_tests).then_some("--package=core-tests");
     succeed(cargo("test").arg("--package=raft-mini").args(core_tests));
-}
-
-#[test]
-#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
-fn another_crate_depends_on_the_core_alone_as_the_manual_shows() {
-    const MANIFEST: &str = r#"
-        package = { name = "uses-the-core", edition = "2024" }
-        profile.mini = { inherits = "dev", debug = false }
-        [workspace]
-    "#;
-    let page = include_str!("../../src/docs/learn/state-machine.md");
-    let (_, section) = page.split_once("## The core in your own crate").expect("the section");
-    let block = |start| section.split(start).nth(1).and_then(|it| it.split("```").next());
-    let dependency = block("```toml").expect("the dependency");
-    let dependency = dependency.replace("../raft-server", env!("CARGO_MANIFEST_DIR"));
-
-    let directory = &Path::new(env!("CARGO_TARGET_TMPDIR")).join("uses-the-core");
-    fs::create_dir_all(directory.join("src")).expect("a directory");
-    fs::write(directory.join("Cargo.toml"), MANIFEST.to_owned() + &dependency).expect("write");
-    let program = block("```rust,ignore").expect("the program");
-    fs::write(directory.join("src/main.rs"), program).expect("write");
-    fs::copy(root().join("Cargo.lock"), directory.join("Cargo.lock")).expect("copy");
-    succeed(cargo("run").arg("--offline").current_dir(directory));
-
-    let packages = fs::read_to_string(directory.join("Cargo.lock")).expect("read");
-    assert!(!packages.contains("raft-server"), "the crate depends on the full server");
 }
 
 #[test]
