@@ -80,10 +80,10 @@ TEXT
 has_changed() {
     local paths release server=(src/{raft,server,storage,kv,protocol,node,transport,config,main.rs})
     case $1 in
-        mutants | sim-* | abort) paths=("${server[@]}" src/{sim,lab/mutants} tests/{sim,lab}) ;;
+        mutants | sim-* | abort) paths=("${server[@]}" src/{sim,lab/mutants} tests/sim) ;;
         wide-raft) paths=(src/raft tests/raft) ;;
         wide-storage) paths=(src/storage tests/storage) ;;
-        wide-fuzz) paths=(src/{kv,protocol} tests/*_fuzz) ;;
+        wide-fuzz) paths=(src/{kv,protocol} tests/fuzz) ;;
         entries | speed-entries) paths=(src/kv) ;;
         memory-*) paths=(src/{kv,node,server,config,main.rs} tests/cluster/{memory,support}) ;;
         faults | threads | slow | secure | root | speed-servers)

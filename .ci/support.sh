@@ -30,7 +30,7 @@ install_packages() {
 }
 
 use_test_build() {
-    cargo test --test cli --no-run
+    cargo test --test rdb --no-run
     export RAFT_CLUSTER_BINARY=$target/debug/raft-server
 }
 

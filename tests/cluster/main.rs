@@ -11,6 +11,7 @@
 
 mod backups;
 mod bench;
+mod cli;
 mod cluster_version;
 mod compaction;
 mod connections;

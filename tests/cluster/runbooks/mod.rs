@@ -72,7 +72,7 @@ runbooks! {
 
 /// The sections whose commands cannot run on these hosts.
 const TITLES_NOT_RUN: &[Heading] = &[
-    // They build the binary. `tests/cli` runs `dev`.
+    // They build the binary. The tests in `cli` run `dev`.
     (README, "Run a cluster"),
     (SECURITY, "Security"),
     // `.ci/soak deployment` runs them.

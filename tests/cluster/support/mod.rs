@@ -35,7 +35,7 @@ pub use http::{HttpResponse, http_exchange, http_get};
 pub use info::{info_field, info_number};
 pub use load::{Load, StopOnDrop};
 pub use metrics::Metrics;
-pub use ports::free_ports;
+pub use ports::{free_base_port, free_ports};
 pub use releases::{Release, releases};
 pub use security::PASSWORD;
 pub use stream::Stream;

@@ -1,4 +1,4 @@
-//! DUMP and RESTORE. `tests/rdb` tests the format itself, and `tests/external/redis/dump.py`
+//! DUMP and RESTORE. `tests/fuzz/rdb` tests the format, and `tests/external/redis/dump.py`
 //! compares the commands with Redis.
 
 use std::sync::LazyLock;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::{free_base_port, raft_server};
+use crate::cli::program::{free_base_port, raft_server};
 
 /// Dropping it stops the process.
 struct Process(Child);

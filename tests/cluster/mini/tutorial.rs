@@ -9,7 +9,7 @@ use std::{fs, thread};
 
 use crate::{cargo, root, succeed, target};
 
-const PAGE: &str = include_str!("../../src/docs/learn/state-machine.md");
+const PAGE: &str = include_str!("../../../src/docs/learn/state-machine.md");
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The first code block of this language below the heading.

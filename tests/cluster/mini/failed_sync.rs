@@ -58,7 +58,7 @@ fn a_write_after_a_failed_sync_and_a_restart_survives_a_power_loss() {
         succeed(cargo("build").args(["--package", "raft-mini", "--example", "mini"]));
         fs::hard_link(target().join("mini/examples/mini"), directory.join("mini")).expect("link");
     }
-    let source = root().join("tests/mini/failing_disk.c");
+    let source = root().join("tests/cluster/mini/failing_disk.c");
     let library = directory.join("failing_disk.so");
     succeed(Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([library, source]));
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));

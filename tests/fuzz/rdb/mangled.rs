@@ -9,7 +9,6 @@
 //! test may allocate concurrently.
 
 #[allow(dead_code)]
-#[path = "../rdb/fixtures.rs"]
 mod fixtures;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use raft_server::internals::config::ClusterConfig;
 
-use crate::support::{raft_server, run};
+use crate::cli::program::{raft_server, run};
 
 fn generate(arguments: &[&str]) -> String {
     let (code, stdout, stderr) = run(raft_server(&["generate"]).args(arguments));

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::support::{raft_server, run};
+use crate::cli::program::{raft_server, run};
 
 fn simulate(arguments: &str, page: &Path) -> (Option<i32>, String, String) {
     let mut command = raft_server(&["sim", "--servers", "3", "--steps", "200", "--html"]);

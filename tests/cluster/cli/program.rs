@@ -1,13 +1,8 @@
 //! Runs the program and captures its output.
 
-#[path = "../cluster/support/ports.rs"]
-#[expect(dead_code, reason = "these tests need only blocks of ports")]
-mod ports;
-
 use std::process::{Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 
-use ports::is_free;
+pub use crate::support::free_base_port;
 
 pub const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster.toml");
 
@@ -30,17 +25,4 @@ pub fn run(command: &mut Command) -> (Option<i32>, String, String) {
     let Output { status, stdout, stderr } = command.output().expect("start the program");
     let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
     (status.code(), text(stdout), text(stderr))
-}
-
-/// Returns a base port for three servers. Their ports are free and below the ephemeral range, and
-/// no other test of this process gets them.
-pub fn free_base_port() -> u16 {
-    const BLOCKS: u32 = 52;
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    // The process id keeps concurrent test processes apart.
-    let (block, shift) = (std::process::id() % BLOCKS, std::process::id() % 19 * 5);
-    let next = |_| 10_000 + (block + NEXT.fetch_add(1, Ordering::Relaxed)) % BLOCKS * 400 + shift;
-    let mut bases = (0..BLOCKS).map(next).map(|base| u16::try_from(base).expect("a port"));
-    let offsets = [1, 2, 3, 101, 102, 103, 201, 202, 203, 301, 302, 303];
-    bases.find(|base| offsets.iter().all(|offset| is_free(base + offset))).expect("free ports")
 }

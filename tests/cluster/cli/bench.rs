@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::support::{raft_server, run};
+use crate::cli::program::{raft_server, run};
 
 /// Answers every request with OK, and AUTH after a delay. Records when it first did that.
 fn serve(mut socket: TcpStream, first_login: &OnceLock<Instant>) {

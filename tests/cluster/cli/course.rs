@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::support::{raft_server, run};
+use crate::cli::program::{raft_server, run};
 
 const NAMES: &str =
     "election replication commit consensus persistence reads snapshots forwarding debug";

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{SAMPLE, SCRIPT, free_base_port, raft_server, run};
+use crate::cli::program::{SAMPLE, SCRIPT, free_base_port, raft_server, run};
 
 #[test]
 fn the_script_refuses_wrong_arguments_with_one_line() {

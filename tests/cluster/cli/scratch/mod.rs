@@ -7,7 +7,7 @@ use std::{env, fs, io};
 
 use serde_json::Value;
 
-use crate::support::{raft_server, run};
+use crate::cli::program::{raft_server, run};
 
 fn lab(directory: &Path, arguments: &[&str]) -> (Option<i32>, String, String) {
     run(raft_server(&["lab"]).args(arguments).current_dir(directory))

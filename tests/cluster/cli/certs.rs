@@ -13,7 +13,7 @@ use raft_server::internals::transport::tls::issue::{Authority, days};
 use raft_server::internals::transport::tls::{CertificateInfo, PeerName, pem};
 use tempfile::TempDir;
 
-use crate::support::{raft_server, run};
+use crate::cli::program::{raft_server, run};
 
 /// A directory with a cluster.toml, in which the commands run.
 struct Site(TempDir);

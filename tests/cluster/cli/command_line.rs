@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::{SAMPLE, SCRIPT, free_base_port, raft_server, run};
+use crate::cli::program::{SAMPLE, SCRIPT, free_base_port, raft_server, run};
 
 #[test]
 fn version_is_one_line_with_everything_a_bug_report_needs() {
@@ -87,7 +87,7 @@ fn the_manual_names_only_options_that_exist() {
         + &run(Command::new("bash").args([SCRIPT, "--mini", "--help"])).1
         + &fs::read_to_string(simulator).expect("the options of the core's simulator")
         + &run(&mut raft_server(&["generate", "completions", "bash"])).1;
-    let mut manual = include_str!("../../README.md").to_owned();
+    let mut manual = include_str!("../../../README.md").to_owned();
     for group in ["learn", "use", "operate", "internals"] {
         let group = format!("{}/src/docs/{group}", env!("CARGO_MANIFEST_DIR"));
         for page in fs::read_dir(group).expect("the manual") {
