@@ -14,8 +14,8 @@ use raft_server::internals::config::read_password;
 use raft_server::internals::transport::tls;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::cli::run_cluster::script_in;
 use crate::cli::program::free_base_port;
+use crate::cli::run_cluster::script_in;
 
 /// The script with one server. Dropping it stops both.
 struct Running {
