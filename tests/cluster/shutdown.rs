@@ -146,7 +146,7 @@ fn a_panic_in_one_thread_exits_the_process() {
             prev: EntryId::ZERO,
             entries: vec![entry],
             leader_commit: Index::ZERO,
-            round: HeartbeatSeq(0),
+            heartbeat_seq: HeartbeatSeq(0),
         };
         let frame =
             MessageBatch { raft: vec![Message::AppendEntries(message)], gateway: Vec::new() };

@@ -40,3 +40,7 @@ mod dashboard {
 mod config {
     pub mod naming;
 }
+
+mod internals {
+    pub(crate) use crate::dashboard;
+}

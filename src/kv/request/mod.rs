@@ -75,7 +75,7 @@ pub enum Action {
     /// A write to strings or keys.
     Command(Command),
     /// A read of strings or keys.
-    Query(#[serde(with = "encoding::legacy::query")] Query),
+    Query(#[serde(with = "encoding::version_1::query")] Query),
     /// Any other command, whether it reads or writes.
     Call(Call),
     /// EVAL or SCRIPT.

@@ -46,7 +46,7 @@ pub enum Query {
         from: Bytes,
         /// The exclusive upper bound, if any.
         to: Option<Bytes>,
-        #[serde(with = "super::encoding::legacy::range_limit")]
+        #[serde(with = "super::encoding::version_1::range_limit")]
         limit: RangeLimit,
     },
     /// SCAN cursor [MATCH glob] [COUNT n] → `List` of the next cursor, as a decimal `Value`, and a
@@ -78,7 +78,7 @@ pub enum Query {
     GetEach { keys: Vec<Bytes> },
     /// TIME → `List` of two decimal `Value`s: the cluster's time of day in seconds since the Unix
     /// epoch, and the microseconds in that second.
-    #[serde(skip)] // `encoding::legacy::query` writes it
+    #[serde(skip)] // `encoding::version_1::query` writes it
     Time,
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::byte_slice::ByteSlice;
 use crate::config::limits::CACHED_REPLY_DEPTH_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::reply::legacy::Shape;
+use crate::kv::reply::stored_form::Shape;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::validate::ensure;
 
