@@ -67,7 +67,7 @@ run_lint_clippy() {
 }
 
 run_lint_docs() {
-    RUSTDOCFLAGS="-D warnings" check cargo doc --profile test --no-deps
+    RUSTDOCFLAGS="-D warnings" check cargo doc --profile test --no-deps --document-private-items
     RUSTDOCFLAGS="-D warnings" check cargo doc --profile mini --no-deps --package raft-mini
 }
 

@@ -169,8 +169,8 @@ enum Command {
     Snapshot(snapshot::SnapshotCommand),
 }
 
-/// Parses the command line and runs the subcommand. `--version` prints `commit`. The binary supplies
-/// it, so that another commit does not make cargo compile the library and all its tests again.
+/// Parses the command line and runs the subcommand. `--version` prints `commit`. The binary
+/// supplies it, so that a new commit does not make cargo compile the library and its tests again.
 pub fn run(commit: Option<&str>) -> ExitCode {
     log_format::select_early();
     if let Err(failure) = connection::check_no_password(std::env::args_os()) {

@@ -45,7 +45,7 @@ pub struct ConfigOverrides {
 }
 
 impl ConfigOverrides {
-    /// Reads the variables that start with [`ENVIRONMENT_PREFIX`]. An unknown name or an invalid
+    /// Reads the variables that start with `ENVIRONMENT_PREFIX`. An unknown name or an invalid
     /// value is an error. An empty value, as in `NAME=$UNSET`, is ignored, and so are the variables
     /// that Kubernetes and Docker set for a service named `raft-server` or `raft-server-…`.
     pub fn from_environment(

@@ -131,7 +131,7 @@ struct Server {
     notes: Vec<String>,
 }
 
-/// Builds a [`Recording`], step by step.
+/// Builds a `Recording`, step by step.
 #[derive(Debug, Default)]
 pub struct Recorder {
     recording: Recording,

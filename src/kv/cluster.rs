@@ -30,7 +30,7 @@ pub struct ClusterVersion(pub u32);
 impl ClusterVersion {
     /// The version of a log without a [`Control`] entry.
     pub const V1: ClusterVersion = ClusterVersion(1);
-    /// Adds [`Control`] entries, [users](super::users), the [roster](super::roster),
+    /// Adds `Control` entries, users, the roster,
     /// [calls](super::request::Call), databases, scripts, channels and leases.
     pub const V6: ClusterVersion = ClusterVersion(6);
     /// Gives each entry a budget of time and memory that travels in the log. Commands follow

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::limits::DATABASES;
 
-/// The number of a database, below [`DATABASES`].
+/// The number of a database, below `DATABASES`.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -255,7 +255,7 @@ impl StateMachine {
         self.databases().map(|(_, store)| store.len()).sum()
     }
 
-    /// The sum of [`Store::memory_bytes`] over all databases, and the shared tables.
+    /// The sum of `Store::memory_bytes` over all databases, and the shared tables.
     pub fn memory_bytes(&self) -> u64 {
         self.databases.memory_bytes()
     }

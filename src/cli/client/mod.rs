@@ -106,7 +106,7 @@ impl Connector {
         Connector { tls: None, login, ..self.clone() }
     }
 
-    /// Wraps a socket that is connected to `address`. [`Stream::establish`] must follow.
+    /// Wraps a socket that is connected to `address`. `Stream::establish` must follow.
     pub fn start<S>(&self, socket: S, address: &str) -> io::Result<Stream<S>> {
         let handshake = self.tls.clone().map(|config| {
             let name =

@@ -77,7 +77,8 @@ impl Sessions {
     }
 
     /// Number of ranges above the low-water marks, the only part of the table that can grow.
-    pub fn ranges(&self) -> usize {
+    #[cfg(test)]
+    fn ranges(&self) -> usize {
         self.servers.values().map(|session| session.ranges.len()).sum()
     }
 

@@ -108,7 +108,7 @@ impl Value {
         }
     }
 
-    /// Whether newer servers misread this value's encoding: see [`PADDED_ELEMENT_BYTES`]. Only the
+    /// Whether newer servers misread this value's encoding: see `PADDED_ELEMENT_BYTES`. Only the
     /// strings of a stream are written in a listpack, where an element of such a size has a header
     /// of five bytes.
     pub fn suits_only_older_servers(&self) -> bool {

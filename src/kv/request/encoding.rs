@@ -109,7 +109,7 @@ impl EntryBody {
 pub struct Header {
     pub request: RequestId,
     pub low_water_mark: u64,
-    /// The [revision](crate::kv::users) of the user under which the request was authorized.
+    /// The revision of the user under which the request was authorized.
     pub revision: u64,
 }
 

@@ -74,7 +74,7 @@ pub enum Query {
     Echo { message: Option<Bytes> },
     /// A command that has no effect within a transaction, such as UNWATCH → `Ok`.
     Acknowledge,
-    /// Consecutive pipelined GETs → `List` of their replies. See [`coalesce`](super::coalesce).
+    /// Consecutive pipelined GETs → `List` of their replies. See `coalesce`.
     GetEach { keys: Vec<Bytes> },
     /// TIME → `List` of two decimal `Value`s: the cluster's time of day in seconds since the Unix
     /// epoch, and the microseconds in that second.

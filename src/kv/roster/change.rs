@@ -16,9 +16,9 @@ pub enum RosterChange {
     Admit {
         /// The new id.
         server: u32,
-        /// See [`Record::addresses`].
+        /// See `Record::addresses`.
         addresses: Addresses,
-        /// See [`Record::is_pinned`].
+        /// See `Record::is_pinned`.
         is_pinned: bool,
         /// The data directory to which the id is bound, if it is known already.
         directory: Option<u64>,

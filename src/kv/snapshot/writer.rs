@@ -14,7 +14,7 @@ use crate::kv::store::{HeldPop, Store, StoredScript, Value};
 use crate::kv::users::{User, Users};
 
 /// Serializes a state, passing each item to `item` in order and stopping at the first error. No
-/// item is empty, and none exceeds [`SNAPSHOT_ITEM_BYTES`] unless a single record does.
+/// item is empty, and none exceeds `SNAPSHOT_ITEM_BYTES` unless a single record does.
 ///
 /// # Panics
 ///

@@ -16,7 +16,7 @@ use crate::kv::database::Database;
 use crate::kv::request::StoreLimit;
 
 /// A change to one string of database 0. Entries are atomic: a transaction that writes a key twice
-/// produces one change, with the final value. An [`Event`] covers all types and databases.
+/// produces one change, with the final value. An `Event` covers all types and databases.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Change {
     /// The log index of the entry that made the change.

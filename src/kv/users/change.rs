@@ -117,7 +117,7 @@ pub struct CommandRule {
     pub commands: Commands,
 }
 
-/// Access to the keys that match a [glob pattern](crate::kv::glob).
+/// Access to the keys that match a glob pattern.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct KeyPattern {
     /// The pattern.

@@ -107,7 +107,7 @@ pub enum Step {
     Reply(Reply),
     /// Send each of these with `Protocol::encode_push`. They take the place of a reply.
     Push(Vec<Reply>),
-    /// Send the pending replies, then [`CloseReason::encode_message`], and close the connection.
+    /// Send the pending replies, then `CloseReason::encode_message`, and close the connection.
     Close(CloseReason),
 }
 

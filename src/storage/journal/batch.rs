@@ -68,7 +68,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Decodes the header at the start of `bytes`, if its CRC is valid. [`payload_of`] checks the
+    /// Decodes the header at the start of `bytes`, if its CRC is valid. `payload_of` checks the
     /// payload.
     pub fn decode(bytes: &[u8]) -> Option<Header> {
         let bytes = bytes.first_chunk::<HEADER_BYTES>()?;

@@ -150,7 +150,7 @@ impl<D: Disk> Journal<D> {
     ///
     /// # Panics
     ///
-    /// If the write breaks one of the rules in [`record`], which Raft never does.
+    /// If the write breaks one of the rules in `record`, which Raft never does.
     pub fn append_and_sync(&mut self, write: &Write) -> Result<(), JournalError> {
         if self.poisoned {
             return Err(JournalError::Poisoned);
