@@ -64,15 +64,6 @@ impl Store {
         Some(found).filter(|found| !self.has_passed(found.deadline_ms.map(Into::into)))
     }
 
-    /// Iterates in key order, starting at `from`. Expired keys are yielded with `None`. What
-    /// [`get`](Store::get) says about collections and memory applies here too.
-    pub fn iter_from(&self, from: &[u8]) -> impl Iterator<Item = (&Bytes, Option<&Versioned>)> {
-        self.table.in_key_order(from).map(|row| {
-            let (key, found) = self.table.unpacked(row);
-            (key, Some(found).filter(|found| !self.has_passed(found.deadline_ms.map(Into::into))))
-        })
-    }
-
     /// An upper bound on the index of the last entry that wrote or deleted this key or changed its
     /// deadline. Expiry does not count, because no entry causes it.
     pub(in crate::kv) fn last_modified(&self, key: &[u8]) -> u64 {

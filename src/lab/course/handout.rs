@@ -40,9 +40,10 @@ const FORWARDING_TESTS: &str = "tests/course/forwarding/tests.rs";
 const EXTENSIONS: &str = "src/raft/ext/mod.rs";
 
 /// Modules below `tests/raft/paper` that test what no student writes.
-const OMITTED_TESTS: [&str; 7] = [
+const OMITTED_TESTS: [&str; 8] = [
     "membership",
     "memory",
+    "read_fanout",
     "snapshots/fully_replicated",
     "snapshots/schedule",
     "snapshots/sending",

@@ -65,6 +65,9 @@ pub fn text(file: &Path) -> Result<String, TlsError> {
         return Err(TlsError::new(file, format!("it is longer than {PEM_FILE_BYTES_MAX} bytes")));
     }
     let text = text::decode(&bytes);
+    if text.is_empty() {
+        return Err(TlsError::new(file, "it is empty"));
+    }
     if text.contains('\0') {
         let problem = format!("it is binary, or in another encoding. {HOW_TO_CONVERT}");
         return Err(TlsError::new(file, problem));

@@ -31,7 +31,7 @@ fn a_panic_and_the_report_of_dropped_lines_are_json() {
     if std::env::var_os(CHILD).is_some() {
         return child();
     }
-    let name = "json_logger::a_panic_and_the_report_of_dropped_lines_are_json";
+    let name = "cli::json_logger::a_panic_and_the_report_of_dropped_lines_are_json";
     let mut process = Command::new(std::env::current_exe().expect("the test binary has a path"))
         .args(["--exact", name, "--nocapture"])
         .envs([(CHILD, "1"), ("RUST_LOG", "info")])

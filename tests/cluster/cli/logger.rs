@@ -42,7 +42,7 @@ fn a_blocked_stderr_does_not_block_logging() {
     }
     let this = std::env::current_exe().expect("the test binary has a path");
     let mut process = Command::new(this)
-        .args(["--exact", "logger::a_blocked_stderr_does_not_block_logging", "--nocapture"])
+        .args(["--exact", "cli::logger::a_blocked_stderr_does_not_block_logging", "--nocapture"])
         .env(CHILD, "1")
         .env("RUST_LOG", "") // same as unset
         .stdout(Stdio::piped())

@@ -41,7 +41,7 @@ fn an_unusable_password_or_certificate_is_refused_before_a_cluster_is_founded() 
         (cluster.password_file(), "", "the password file is empty"),
         (cluster.password_file(), "# production\nsecret\n", "only one line"),
         (cluster.key_file(1), other_key.as_str(), "it is not the key of"),
-        (cluster.certificate_file(1), other_key.as_str(), "but a private key"),
+        (cluster.certificate_file(1), other_key.as_str(), "no certificate in PEM form"),
         (cluster.ca_file(), "", "it is empty"),
     ] {
         let good = fs::read(&file).expect("a file");

@@ -10,6 +10,7 @@ mod durability;
 mod elections;
 mod membership;
 mod memory;
+mod read_fanout;
 mod reads;
 mod replication;
 mod snapshots;

@@ -21,7 +21,7 @@ fn the_core_passes_the_stages() {
         return adapter::serve(io::stderr());
     }
     let server = "RAFT_TEST_IS_SERVER=1 \"$TESTS\" --nocapture --exact \
-                  scratch::the_core_passes_the_stages 2>&1 >/dev/null";
+                  cli::scratch::the_core_passes_the_stages 2>&1 >/dev/null";
     let mut grader = raft_server(&["lab", "grade", "--json", "--run", server]);
     if !cfg!(full_tests) {
         grader.args(["--stage", "election"]);
