@@ -144,9 +144,8 @@ fn a_failed_sync_of_a_snapshot_ends_the_server() {
     let cluster = Cluster::prepare(1);
     cluster.init(1);
     let sync = FailingSync::build();
-    // The new file, its name, the removal of the old file's name, and that of its blocks.
-    for (nth, part) in [(1, "/snapshots/"), (1, "/snapshots$"), (2, "/snapshots$"), (1, "deleted")]
-    {
+    // The new file, its name, and the removal of the old file's name.
+    for (nth, part) in [(1, "/snapshots/"), (1, "/snapshots$"), (2, "/snapshots$")] {
         sync.serve(&cluster, 1);
         let mut client = cluster.client(1);
         client.retry("INCR n");

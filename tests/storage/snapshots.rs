@@ -253,24 +253,22 @@ fn an_open_snapshot_stays_readable_after_removal() {
 /// A removed snapshot that has a reader stays intact. The space of the others is freed before the
 /// removal returns, even though they are still open.
 #[test]
-fn only_snapshots_without_readers_are_truncated() {
+fn a_removed_snapshot_stays_whole_for_its_readers_and_its_other_names() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let mut options = options();
     options.pace = Throttle::Considerate(Urgency::default());
     let disk = RealDisk::open(directory.path()).expect("it exists");
     let (snapshots, _) = Snapshots::open(disk, options).expect("it is empty");
     let taken = |index| take(&snapshots, id(index, 1)).expect("no fault is injected");
-    let (in_use, unread, new) = (taken(5), taken(6), taken(9));
-    assert!(!in_use.is_shared());
-    let reader = in_use.clone();
-    assert!(in_use.is_shared() && reader.is_shared());
-    let is_open = |last| last == in_use.id().last;
-    assert_eq!(snapshots.remove_before(&new, is_open).expect("no fault is injected"), 2);
-    assert_eq!(
-        read(reader.read().expect("it is open")).expect("the data is intact"),
-        items(id(5, 1))
-    );
-    assert!(unread.chunk(0, 1).is_err(), "it was truncated");
+    let (old, new) = (taken(5), taken(9));
+    let path = directory.path().join(snapshot::file_name(old.id().last));
+    let (bytes, elsewhere) =
+        (std::fs::read(&path).expect("a file"), tempfile::tempdir().expect("a directory"));
+    let link = elsewhere.path().join("kept.snap");
+    std::fs::hard_link(&path, &link).expect("one file system");
+    assert_eq!(snapshots.keep_only(&new).expect("no fault is injected"), 1);
+    assert_eq!(read(old.read().expect("it is open")).expect("the data is intact"), items(id(5, 1)));
+    assert_eq!(std::fs::read(link).expect("the link"), bytes);
     let disk = RealDisk::open(directory.path()).expect("it exists");
     assert_eq!(snapshot::discover(&disk, CLUSTER).expect("the data is intact").id(), new.id());
 }

@@ -2,14 +2,12 @@
 //!
 //! An open file stays readable after it has been unlinked.
 
-use std::collections::BTreeSet;
-use std::mem;
 use std::time::{Instant, SystemTime};
 
 use parking_lot::{Condvar, Mutex};
 
 use crate::raft::message::{InstallSnapshot, Message};
-use crate::raft::types::{Bytes, EntryId, Index, SnapshotId};
+use crate::raft::types::{Bytes, Index, SnapshotId};
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::SnapshotFile;
 
@@ -124,17 +122,11 @@ impl SnapshotFiles {
         }
     }
 
-    /// Closes all files except `in_use`. Returns the last entry of each snapshot that a follower or
-    /// a backup may still read: those files must not be truncated.
-    pub fn keep_only(&self, in_use: &[SnapshotId]) -> BTreeSet<EntryId> {
-        let mut open = self.open.lock();
-        let (kept, closed) = mem::take(&mut open.files)
-            .into_iter()
-            .partition::<Vec<_>, _>(|file| in_use.contains(&file.id()));
-        open.files = kept;
-        // Checked under the lock, so no new handle to a closed file can appear.
-        let held_elsewhere = closed.iter().filter(|file| file.is_shared());
-        held_elsewhere.chain(&open.files).map(|file| file.id().last).collect()
+    /// Closes all files except `in_use`.
+    pub fn keep_only(&self, in_use: &[SnapshotId]) {
+        let is_unused = |file: &mut SnapshotFile<_>| !in_use.contains(&file.id());
+        let closed: Vec<_> = self.open.lock().files.extract_if(.., is_unused).collect();
+        drop(closed); // outside the lock: freeing an unlinked file is slow
     }
 
     pub fn newest(&self) -> Option<SnapshotFile<RealDisk>> {
@@ -181,6 +173,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+    use crate::raft::types::EntryId;
     use crate::raft::types::{ServerId, Term};
     use crate::storage::snapshot::{Header, Options, Snapshots, Writer, file_name};
 
@@ -208,8 +201,7 @@ mod tests {
         let files = files_with(directory.path(), &ids);
         let backup = files.get(backed_up).expect("it is open");
 
-        let still_read = files.keep_only(&[being_sent, newest]);
-        assert_eq!(still_read, BTreeSet::from([backed_up.last, being_sent.last, newest.last]));
+        files.keep_only(&[being_sent, newest]);
         assert_eq!(ids.map(|id| files.get(id).is_some()), [false, true, false, true]);
         assert!(backup.chunk(0, 1).is_ok());
     }

@@ -184,9 +184,9 @@ fn remove_old_snapshots(
     files: &SnapshotFiles,
     in_use: &[SnapshotId],
 ) {
-    let still_read = files.keep_only(in_use);
+    files.keep_only(in_use);
     let Some(newest) = files.newest() else { return };
-    if let Err(error) = snapshots.remove_before(&newest, |last| still_read.contains(&last)) {
+    if let Err(error) = snapshots.keep_only(&newest) {
         log::error!("cannot remove older snapshots: {error}");
     }
 }

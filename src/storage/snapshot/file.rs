@@ -85,11 +85,6 @@ impl<D: Disk> SnapshotFile<D> {
         &self.metadata.file
     }
 
-    /// Whether a clone or a reader also holds the file open.
-    pub fn is_shared(&self) -> bool {
-        Arc::strong_count(&self.source) > 1
-    }
-
     /// The file's length.
     pub fn length_bytes(&self) -> u64 {
         self.metadata.length_bytes

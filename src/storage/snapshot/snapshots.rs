@@ -102,29 +102,17 @@ impl<D: Disk> Snapshots<D> {
 
     /// Removes all snapshots older than `newest` and returns their number. Taking a
     /// [`SnapshotFile`] ensures that the one that remains has been verified.
+    ///
+    /// A file is only unlinked. Truncating it in steps would spare the disk a long transaction, but
+    /// it may have another name, or a reader in another process.
     pub fn keep_only(&self, newest: &SnapshotFile<D>) -> Result<usize, SnapshotError> {
-        self.remove_before(newest, |_| true)
-    }
-
-    /// Like `keep_only`, but frees the space of unused files gradually, so that the journal does
-    /// not stall. `is_open` tells whether a snapshot may still have a reader; if so, it is only
-    /// unlinked and stays readable.
-    pub fn remove_before(
-        &self,
-        newest: &SnapshotFile<D>,
-        is_open: impl Fn(EntryId) -> bool,
-    ) -> Result<usize, SnapshotError> {
         let disk = &*self.disk;
         let kept = newest.id().last.index;
         let names = disk.list().map_err(io_error(disk, "listing", ""))?;
         let snapshots = names.iter().filter_map(|name| Some((name, entry_of_name(name)?)));
         let older: Vec<_> = snapshots.filter(|(_, last)| last.index < kept).collect();
-        for &(name, last) in &older {
-            let removed = match is_open(last) {
-                true => disk.remove(name),
-                false => disk.remove_unread(name, &self.options.pace),
-            };
-            removed.map_err(io_error(disk, "removing", name))?;
+        for (name, _) in &older {
+            disk.remove(name).map_err(io_error(disk, "removing", name))?;
         }
         if !older.is_empty() {
             disk.sync_directory().map_err(io_error(disk, "syncing the directory of", ""))?;
