@@ -338,3 +338,17 @@ fn a_file_of_keydb_keeps_its_deadlines_and_lists_those_of_members() {
     assert_eq!(listed(&cluster, &arguments, "not_copied"), json!([null, "tags"]));
     assert_eq!(send(&cluster, &["SISMEMBER tags new"]), ":1");
 }
+
+#[test]
+fn a_file_that_is_outdated_or_that_a_server_would_misread_is_not_verified() {
+    let cluster = Cluster::start(1);
+    assert_eq!(cluster.client(1).retry("SET balance 100"), "+OK");
+    succeed(&cluster, &["export", "--to", "dump.rdb"]);
+    succeed(&cluster, &["import", "dump.rdb"]);
+    fs::write(cluster.path().join("appendonly.aof"), "*1\r\n$4\r\nPING\r\n").expect("a file");
+    assert_eq!(listed(&cluster, &["import", "dump.rdb"], "not_checked"), json!([null]));
+
+    let add = format!("XADD events 1-1 body {}", "v".repeat(16_378));
+    assert_eq!(cluster.client(1).retry(&add), "+1-1");
+    assert_eq!(listed(&cluster, &["export", "--to", "new.rdb"], "not_checked"), json!(["events"]));
+}

@@ -16,7 +16,7 @@ use super::server::{Target, TargetArguments, Url};
 use crate::cli::backup::spool::Spool;
 use crate::cli::backup::{self, destination};
 use crate::cli::connection::ConnectionArguments;
-use crate::cli::exit::{Failure, OK};
+use crate::cli::exit::Failure;
 use crate::cli::values;
 
 #[derive(Args)]
@@ -25,7 +25,7 @@ Exit codes: 0 the target holds what the cluster or the backup held, 1 a server f
 the file exists, 2 usage error, or the cluster has no password and no ADDRESS is on this host,
 3 unusable configuration, certificate or password file, 5 the backup is damaged, 7 disk error,
 8 disk full, 9 TLS or authentication failed, or the user lacks a right, 10 refused: try again,
-12 everything is copied to Redis but what is listed, which differs or could not be checked.")]
+12 everything is copied but what is listed, which differs or could not be checked.")]
 pub struct ExportArguments {
     /// Client addresses of servers, tried in order. If the cluster has no password, they must be
     /// on this host [default: the current members of the cluster in --config, RAFT_SERVER_CONFIG
@@ -108,7 +108,7 @@ impl ExportArguments {
         }
         // The export is complete, whatever becomes of its report.
         let _ = report.write(self.json, std::io::stderr());
-        Ok(OK)
+        Ok(report.exit_code())
     }
 
     fn format_of(&self, path: &Path) -> Result<Format, Failure> {

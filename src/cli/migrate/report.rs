@@ -135,7 +135,11 @@ impl Report {
     /// Returns the exit code.
     pub fn print(&self, json: bool) -> Result<i32, Failure> {
         self.write(json, output::Stdout::default())?;
-        Ok(if self.is_verified() { exit::OK } else { exit::FALSE })
+        Ok(self.exit_code())
+    }
+
+    pub fn exit_code(&self) -> i32 {
+        if self.is_verified() { exit::OK } else { exit::FALSE }
     }
 
     pub fn write(&self, json: bool, output: impl Write) -> Result<(), Failure> {

@@ -11,7 +11,6 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use crate::cli::exit::{DAMAGED, Failure};
-use crate::cli::output;
 
 /// A manifest has one short line for each file.
 const MANIFEST_BYTES_MAX: u64 = 1 << 20;
@@ -94,20 +93,19 @@ pub fn complete_base(path: &Path) -> Result<Option<PathBuf>, Failure> {
 
 /// With `appendonly yes`, Redis ignores dump.rdb when it starts, and that file may be much older.
 /// Copying resets a file's date, so this also compares `saved_unix_s`, the time inside the file.
-pub fn warn_if_newer_than(rdb: &Path, saved_unix_s: Option<i64>) {
-    let Ok(rdb_date) = rdb.metadata().and_then(|it| it.modified()) else { return };
+pub fn doubt_about(rdb: &Path, saved_unix_s: Option<i64>) -> Option<String> {
+    let rdb_date = rdb.metadata().and_then(|it| it.modified()).ok()?;
     let is_newer = |file: Metadata| {
         file.modified().is_ok_and(|date| date > rdb_date) || Some(file.mtime()) > saved_unix_s
     };
     let directory = rdb.with_file_name("appendonlydir");
     let mut files = files_in(&directory).chain([rdb.with_file_name("appendonly.aof")]);
-    if let Some(newer) = files.find(|it| it != rdb && it.metadata().is_ok_and(is_newer)) {
-        output::warn(&format!(
-            "the append-only file {newer:?} is newer than the data in {}, which may lack the \
-             latest writes: run `redis-cli SAVE` first",
-            rdb.display()
-        ));
-    }
+    let newer = files.find(|it| it != rdb && it.metadata().is_ok_and(is_newer))?;
+    Some(format!(
+        "the append-only file {newer:?} is newer than the data in {}, which may lack the latest \
+         writes: run `redis-cli SAVE` first, and copy only that file",
+        rdb.display()
+    ))
 }
 
 /// A directory that cannot be read has none.

@@ -1,8 +1,8 @@
 //! The auxiliary fields of an RDB file. Redis uses them only to describe the file, but other
 //! servers also keep data there, because Redis skips the fields that it does not know.
 
-/// They describe the file, the server that wrote it, or that server's replication.
-const DESCRIPTIONS: [&[u8]; 10] = [
+/// They describe the file, the server that wrote it, or that server's replication and caches.
+const DESCRIPTIONS: [&[u8]; 11] = [
     b"redis-ver",
     b"valkey-ver",
     b"df-ver",
@@ -13,6 +13,7 @@ const DESCRIPTIONS: [&[u8]; 10] = [
     b"slot-info",
     b"mvcc-tstamp",
     b"shard-count",
+    b"lua",
 ];
 
 #[derive(PartialEq)]

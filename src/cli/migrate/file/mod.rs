@@ -21,7 +21,7 @@ use crate::kv::rdb::{self, Item, Record, Value};
 use clap::ValueEnum;
 
 use super::contents::Contents;
-use super::report::Report;
+use super::report::{Remark, Report};
 use super::scope::Scope;
 use crate::cli::backup::spool::Spool;
 use crate::cli::backup::verify::Records;
@@ -55,8 +55,9 @@ pub fn write(
         record.as_ref().ok().is_none_or(|it| scope.contains(it.database, &it.key))
     };
     file.clear()?;
-    encode(records(backup)?.filter(is_wanted), format, file)?;
-    let (mut reader, mut report) = (Reader::new(file, format)?, Report::default());
+    let mut report = Report::default();
+    encode(records(backup)?.filter(is_wanted), format, file, &mut report)?;
+    let mut reader = Reader::new(file, format)?;
     let mut records = records(backup)?.filter(is_wanted);
     loop {
         let (written, read) = match (records.next().transpose()?, reader.next_item()?) {
@@ -83,6 +84,7 @@ fn encode(
     mut records: impl Iterator<Item = Result<Record, Failure>>,
     format: Format,
     file: &Spool,
+    report: &mut Report,
 ) -> Result<(), Failure> {
     let failed = |error: io::Error| file.failed("writing", error);
     let mut output = BufWriter::with_capacity(reader::BUFFER_BYTES, file.cursor());
@@ -95,12 +97,9 @@ fn encode(
         let mut record = record?;
         drop_activity(&mut record.value);
         if record.value.suits_only_older_servers() {
-            output::note(&format!(
-                "warning: database {}: the stream \"{}\" has a string whose length Redis 8.8 and \
-                 Valkey 9.1 misread in this RDB version; export to such a server directly",
-                record.database,
-                record.key.escape_ascii()
-            ));
+            let reason = "Redis 8.8 and Valkey 9.1 misread the length of a string in this stream, \
+                          in this RDB version; export to such a server directly";
+            report.not_checked.push(&Remark::on_key(record.database, &record.key, reason))?;
         }
         writer.write(&record).map_err(failed)?;
     }

@@ -37,13 +37,15 @@ const UNKNOWN_FORMAT: &str = "it is not an RDB file, JSON lines or a backup; con
 /// which Redis reports that a key does not expire.
 const PLAUSIBLE_DEADLINES_MS: Range<i64> = 1_000_000_000_000..253_402_300_800_000;
 
-/// How many unknown auxiliary fields a warning names, and how much of each name.
+/// How many unknown auxiliary fields the report names, and how much of each name.
 const UNKNOWN_FIELDS_MAX: usize = 20;
 const FIELD_NAME_BYTES_MAX: usize = 100;
 
 pub struct FileSource {
     stored: Stored,
     keys_by_database: BTreeMap<u64, u64>,
+    /// Why the file may lack some data, or have data that is not copied.
+    doubts: Vec<String>,
 }
 
 enum Stored {
@@ -68,7 +70,9 @@ impl FileSource {
             FileKind::Wrapped(advice) => return Err(file.unusable(&advice)),
             FileKind::Unknown => return Err(file.unusable(UNKNOWN_FORMAT)),
         };
-        let (keys_by_database, saved_unix_s) = check_contents(&file, format, base.is_some())?;
+        let mut doubts = Vec::new();
+        let (keys_by_database, saved_unix_s) =
+            check_contents(&file, format, base.is_some(), &mut doubts)?;
         if keys_by_database.is_empty() {
             let text = format!("{} has no keys: check what has written it", file.name().display());
             match format {
@@ -78,9 +82,9 @@ impl FileSource {
             }
         }
         if format == Format::Rdb {
-            append_only::warn_if_newer_than(path, saved_unix_s);
+            doubts.extend(append_only::doubt_about(path, saved_unix_s));
         }
-        Ok(FileSource { stored: Stored::File(file, format), keys_by_database })
+        Ok(FileSource { stored: Stored::File(file, format), keys_by_database, doubts })
     }
 
     pub fn of_backup(backup: Spool) -> Result<FileSource, Failure> {
@@ -88,7 +92,7 @@ impl FileSource {
         for record in records(&backup)? {
             *keys_by_database.entry(record?.database).or_default() += 1;
         }
-        Ok(FileSource { stored: Stored::Backup(backup), keys_by_database })
+        Ok(FileSource { stored: Stored::Backup(backup), keys_by_database, doubts: Vec::new() })
     }
 
     /// Refuses `--delete` if there are no keys, as when the command that writes a file has failed,
@@ -180,6 +184,7 @@ fn value_bytes(value: &Value) -> usize {
 impl Source for FileSource {
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
         let (mut caveats, mut pending) = (Caveats::default(), Pending::default());
+        self.doubts.iter().for_each(|doubt| caveats.doubt(doubt));
         let is_json = matches!(self.stored, Stored::File(_, Format::Json));
         // The database of the previous key, if that key is within the scope.
         let mut previous = None;
@@ -263,6 +268,7 @@ fn check_contents(
     file: &Spool,
     format: Format,
     has_manifest: bool,
+    doubts: &mut Vec<String>,
 ) -> Result<(BTreeMap<u64, u64>, Option<i64>), Failure> {
     let (mut reader, mut databases) = (Reader::new(file, format)?, BTreeMap::new());
     let (mut keys, mut is_append_only, mut far_deadlines) = (KeySet::default(), false, 0u64);
@@ -305,7 +311,7 @@ fn check_contents(
         return Err(append_only::refusal(file.name(), HAS_COMMANDS));
     }
     for name in unknown_fields {
-        output::warn(&format!("the auxiliary field \"{}\" is not copied", name.escape_ascii()));
+        doubts.push(format!("the auxiliary field \"{}\" is not copied", name.escape_ascii()));
     }
     // A server accepts such deadlines, so an export can have them.
     if format == Format::Json && far_deadlines > 0 {

@@ -7,11 +7,9 @@ use crate::cli::client::resp::Received;
 
 use super::link::{Interruption, Link, Pipeline, code, items};
 use super::read::time_ms;
-use super::survey::Info;
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::{Found, Key, unix_ms};
 use crate::cli::migrate::report::{Remark, Report};
-use crate::cli::output;
 
 const UNKNOWN_LEASES: &str = "which keys are under a lease, so a copied lock may never expire: \
     upgrade the source and allow its user LEASE OF, or import a backup of the source";
@@ -24,7 +22,7 @@ pub struct Leases {
 }
 
 /// If the source may have leases and does not report them, the report says so.
-pub fn detect(link: &mut Link, info: &Info, report: &mut Report) -> Result<Leases, Failure> {
+pub fn detect(link: &mut Link, report: &mut Report) -> Result<Leases, Failure> {
     let reply = link.call(&[b"LEASE", b"OF"])?;
     let error = reply.error().unwrap_or_default();
     let are_reported = error.contains("wrong number of arguments");
@@ -35,10 +33,7 @@ pub fn detect(link: &mut Link, info: &Info, report: &mut Report) -> Result<Lease
     let ids = link.call(&[b"LEASE", b"LIST", b"LIMIT", b"1"])?;
     let is_refused = is_refusal(&ids);
     let may_exist = is_refused || !items(ids).is_empty();
-    if is_refused && info.get("raft_server_version") == Some("0.1.3") {
-        // There, a user who may only read has no way to ask, even if no lease exists.
-        output::warn(&format!("cannot check {UNKNOWN_LEASES}"));
-    } else if may_exist && !are_reported {
+    if may_exist && !are_reported {
         report.not_checked.push(&Remark::new(UNKNOWN_LEASES))?;
     }
     Ok(Leases { are_reported, may_exist })

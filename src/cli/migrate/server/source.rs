@@ -52,7 +52,7 @@ impl ServerSource {
                 link.address
             ));
         }
-        let leases = leases::detect(&mut link, &info, report)?;
+        let leases = leases::detect(&mut link, report)?;
         Ok(ServerSource { link, sharding, leases })
     }
 
