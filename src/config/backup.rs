@@ -40,7 +40,7 @@ impl Default for Backup {
             interval_s: 3600,
             keep: 24,
             archive_interval_ms: 1000,
-            wait_for_restore: false,
+            wait_for_restore: true,
         }
     }
 }
@@ -65,7 +65,8 @@ impl Backup {
         within("[backup] interval_s", self.interval_s, 1..=BACKUP_INTERVAL_S_MAX)?;
         within("[backup] keep", self.keep as u64, 1..=BACKUPS_KEPT_MAX as u64)?;
         within("[backup] archive_interval_ms", archive_ms, 0..=ARCHIVE_INTERVAL_MS_MAX)?;
-        if self.directory.is_none() && *self != Backup::default() {
+        let default = Backup { wait_for_restore: self.wait_for_restore, ..Backup::default() };
+        if self.directory.is_none() && *self != default {
             return Err("[backup] has no `directory`, so no backups would be taken".to_owned());
         }
         Ok(())

@@ -38,7 +38,7 @@ fn wait_for_archive(cluster: &Cluster, key: &str) {
 
 #[test]
 fn servers_with_backups_wait_for_a_restore_and_then_rejoin() {
-    let (cluster, mut keys) = lose_all_data("wait_for_restore = true");
+    let (cluster, mut keys) = lose_all_data("");
     for place in 1..=2 {
         cluster.wait_for_log(place, "To start empty instead, move the backups away");
         assert_eq!(server_id(&cluster, place), None);
@@ -53,7 +53,7 @@ fn servers_with_backups_wait_for_a_restore_and_then_rejoin() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn waiting_servers_start_empty_once_the_backups_are_moved_away() {
-    let (cluster, _) = lose_all_data("wait_for_restore = true");
+    let (cluster, _) = lose_all_data("");
     cluster.wait_for_log(1, "waiting for a restore");
     fs::rename(cluster.path().join("backups"), cluster.path().join("old")).expect("a directory");
     wait_for_voters(&cluster, &[1, 2]);
@@ -63,7 +63,7 @@ fn waiting_servers_start_empty_once_the_backups_are_moved_away() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn without_the_setting_a_restore_beside_the_empty_cluster_is_an_error_on_both_sides() {
-    let (cluster, _) = lose_all_data("");
+    let (cluster, _) = lose_all_data("wait_for_restore = false");
     wait_for_voters(&cluster, &[1, 2]);
     assert_eq!(cluster.client(1).retry("SET later yes"), "+OK");
     wait_for_archive(&cluster, "later");
