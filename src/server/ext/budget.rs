@@ -110,13 +110,17 @@ impl Server {
         }
     }
 
-    /// Whether every voter has reported what the records hold at `version`.
+    /// Whether every voter has reported what the records hold at `version`. A voter whose record
+    /// already holds that sends no report.
     pub(super) fn have_all_reported_budgets(&self, version: ClusterVersion) -> bool {
         let Some(own) = self.budgets.own else { return true };
         let needs_limits = version >= since::STATE_LIMITS && own.limits.is_some();
         let is_complete = |report: &MemberBudget| !needs_limits || report.limits.is_some();
         let mut peers = self.raft.membership().peers_of(self.raft.id());
-        peers.all(|peer| self.budgets.reported.get(&peer).is_some_and(is_complete))
+        let is_recorded = |peer: ServerId| {
+            self.cluster.member_budgets().get(peer.0).is_some_and(|it| it.limits.is_some())
+        };
+        peers.all(|it| self.budgets.reported.get(&it).is_some_and(is_complete) || is_recorded(it))
     }
 
     /// Like a timestamp entry, this one would block reads if a majority of the disks were full. It
