@@ -53,6 +53,7 @@ pub fn password_file() -> Option<PathBuf> {
 /// Elsewhere, RAFT_PASSWORD is only the tools' login, and may be meant for another cluster.
 pub fn protect(config: &ServerConfig) -> Result<ServerConfig, Failure> {
     let mut config = config.clone();
+    config.auth.no_password |= variable("RAFT_NO_PASSWORD").is_some_and(|choice| choice == "yes");
     if single_config().is_none() || config.auth.password_file.is_some() {
         return Ok(config);
     }
@@ -73,7 +74,7 @@ pub fn protect(config: &ServerConfig) -> Result<ServerConfig, Failure> {
         config.first_password = Some(Password::checked(password.into_vec()).map_err(invalid)?);
     } else if let Some(path) = password_file() {
         config.auth.password_file = Some(path);
-    } else if is_single && variable("RAFT_NO_PASSWORD").is_none_or(|choice| choice != "yes") {
+    } else if is_single && !config.auth.no_password {
         return Err(Failure::new(CONFIG, NEEDS_PASSWORD));
     }
     Ok(config)

@@ -202,7 +202,7 @@ fn syntax_error(error: &toml::de::Error, text: &str) -> Problem {
 
 fn is_password(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    key.contains("pass") && !key.contains("file")
+    key.contains("pass") && !key.contains("file") && !key.ends_with("no_password")
 }
 
 /// Recognizes values that are not TOML, but common in other formats.

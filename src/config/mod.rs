@@ -44,7 +44,7 @@ pub use dashboard::Dashboard;
 pub use effective::{Origin, ServerConfig};
 pub use error::ConfigError;
 pub use file::{ClusterConfig, Member, PLACEHOLDER_CLUSTER};
-pub use operations::{Log, LogFormat, Redis};
+pub use operations::{Log, LogFormat, RedeliverPops, Redis};
 pub use overrides::{ConfigOverrides, ENVIRONMENT_PREFIX};
 pub use password::{Password, read_password};
 pub(crate) use paths::real_path;

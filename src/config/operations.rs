@@ -41,8 +41,45 @@ pub struct Redis {
     pub sentinel_name: String,
     /// Whether the servers present themselves as a Redis Cluster with one shard.
     pub cluster_mode: bool,
-    /// Whether a popped element returns to its key if its client may not have received it.
-    pub redeliver_pops: bool,
+    /// When a popped element returns to its key.
+    pub redeliver_pops: RedeliverPops,
+}
+
+/// The values of `redeliver_pops`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "toml::Value", into = "toml::Value")]
+pub enum RedeliverPops {
+    /// `false`
+    Never,
+    /// `"on_failure"`: if its client cannot have it, or its server fails soon after the pop.
+    #[default]
+    OnFailure,
+    /// `true`: whenever its client may not have received it.
+    InDoubt,
+}
+
+impl TryFrom<toml::Value> for RedeliverPops {
+    type Error = &'static str;
+
+    fn try_from(value: toml::Value) -> Result<RedeliverPops, &'static str> {
+        let text = value.as_str().map_or_else(|| value.to_string(), str::to_ascii_lowercase);
+        match text.trim() {
+            "false" => Ok(RedeliverPops::Never),
+            "on_failure" => Ok(RedeliverPops::OnFailure),
+            "true" => Ok(RedeliverPops::InDoubt),
+            _ => Err("write \"on_failure\", true or false"),
+        }
+    }
+}
+
+impl From<RedeliverPops> for toml::Value {
+    fn from(setting: RedeliverPops) -> toml::Value {
+        match setting {
+            RedeliverPops::Never => false.into(),
+            RedeliverPops::OnFailure => "on_failure".into(),
+            RedeliverPops::InDoubt => true.into(),
+        }
+    }
 }
 
 impl Default for Log {
@@ -53,7 +90,11 @@ impl Default for Log {
 
 impl Default for Redis {
     fn default() -> Redis {
-        Redis { sentinel_name: "mymaster".to_owned(), cluster_mode: false, redeliver_pops: false }
+        Redis {
+            sentinel_name: "mymaster".to_owned(),
+            cluster_mode: false,
+            redeliver_pops: RedeliverPops::default(),
+        }
     }
 }
 

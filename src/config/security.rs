@@ -50,6 +50,8 @@ pub enum TlsMode {
 pub struct Auth {
     /// The file with the first password of the user `default`.
     pub password_file: Option<PathBuf>,
+    /// Lets a server without a password listen beyond loopback.
+    pub no_password: bool,
     /// The time within which a new connection must authenticate, in milliseconds.
     pub timeout_ms: u64,
 }
@@ -70,7 +72,7 @@ impl Default for Tls {
 
 impl Default for Auth {
     fn default() -> Auth {
-        Auth { password_file: None, timeout_ms: AUTH_TIMEOUT_MS }
+        Auth { password_file: None, no_password: false, timeout_ms: AUTH_TIMEOUT_MS }
     }
 }
 

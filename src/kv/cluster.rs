@@ -30,8 +30,8 @@ pub struct ClusterVersion(pub u32);
 impl ClusterVersion {
     /// The version of a log without a [`Control`] entry.
     pub const V1: ClusterVersion = ClusterVersion(1);
-    /// Adds `Control` entries, users, the roster,
-    /// [calls](super::request::Call), databases, scripts, channels and leases.
+    /// Adds `Control` entries, users, the roster, [calls](super::request::Call), databases,
+    /// scripts, channels and leases.
     pub const V6: ClusterVersion = ClusterVersion(6);
     /// Gives each entry a budget of time and memory that travels in the log. Commands follow
     /// Redis 7.2 and its later corrections, where version 6 follows Redis 7.0.
@@ -39,8 +39,10 @@ impl ClusterVersion {
     /// Keeps the store, the table of ONCE and the tombstones within the smallest member's memory.
     /// Adds leases and locks for clients.
     pub const V8: ClusterVersion = ClusterVersion(8);
+    /// Lets servers hold every pop by default, and makes them prove a secret to each other.
+    pub const V9: ClusterVersion = ClusterVersion(9);
     /// The highest version that this build supports.
-    pub const LATEST: ClusterVersion = ClusterVersion::V8;
+    pub const LATEST: ClusterVersion = ClusterVersion::V9;
 
     /// Whether every rule that this build knows holds at this version.
     pub(crate) fn is_latest(self) -> bool {

@@ -12,10 +12,18 @@ pub(crate) enum Flag {
     MayGrow,
     /// It only moves what is stored, or hands it to a consumer, but may need a new key or record.
     MovesData,
-    /// It removes elements from a list or a sorted set, and only its reply has them afterwards.
+    /// It removes elements from a collection, and only its reply has them afterwards.
     Pops,
-    /// It hands an element or a stream entry to a worker, and is not one of the `Pops`.
-    TakesJob,
+    /// It takes whole keys out of a database.
+    RemovesKeys,
+    /// It removes the elements that its arguments name.
+    RemovesNamed,
+    /// It has the arguments of ZREMRANGEBYRANK.
+    RemovesRanks,
+    /// It has the arguments of LTRIM.
+    TrimsList,
+    /// Its options may limit the length of a stream, as MAXLEN does.
+    TrimsStream,
     /// It has the arguments of LOCK, and its client waits in a replicated queue.
     TakesLock,
     /// It may write to a database other than the selected one.

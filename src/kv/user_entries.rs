@@ -14,7 +14,8 @@ pub(super) fn apply_user_change(
     revision: u64,
     change: UserChange,
 ) -> Reply {
-    if version < since::USERS {
+    let is_for_peers = matches!(change, UserChange::PeerSecret(_) | UserChange::DemandPeerSecret);
+    if version < if is_for_peers { since::PEER_SECRET } else { since::USERS } {
         return UsersError::NeedsVersion.into();
     }
     if change.is_from_client() && !users.has_revision(revision) {

@@ -38,6 +38,7 @@ use crate::transport::handshake::inquiry::{self, Origin, Topic};
 pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Instant) -> Connection {
     let (limits, budget) = (&node.config.limits, &node.memory.budget);
     let features = Features {
+        blocking: blocking::pipelines::Pushes::new(&node.blocking.keys),
         feed: None,
         monitor: monitor::connection::Monitoring::new(&node.monitor),
         pubsub: pubsub::connection::Subscriber::new(&node.pubsub.status),
@@ -53,7 +54,7 @@ pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Insta
 /// A driver has advanced the connection once.
 pub fn turn_ended(node: &Node, client: &Client, report: &TurnReport, now: Instant) {
     if report.has_pop_to_check {
-        redelivery::receipts::check(node, client, None, now);
+        redelivery::receipts::check(node, client, Default::default(), now);
     }
     node.stats.count_requests(report.requests_parsed);
 }

@@ -12,12 +12,12 @@ use super::events;
 use super::ext::membership::bootstrap::{self, WhenEmpty};
 use super::ext::{faults, http, rollback, tls};
 use super::lifecycle::descriptors::DescriptorLimits;
-use super::lifecycle::inputs::Inputs;
+use super::lifecycle::inputs::{self, Inputs};
 use super::lifecycle::progress::Progress;
 use super::lifecycle::{listen, recovery, service_manager, shutdown};
 use super::logging::logger::{self, Logger};
+use super::peers::addresses;
 use super::peers::port::PeerPort;
-use super::peers::{addresses, peer_tls};
 use super::services::memory;
 use super::services::memory::socket_buffers::LastOutput;
 use super::spawner::spawn;
@@ -56,7 +56,7 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     inputs.warnings.iter().for_each(|warning| log::warn!("{warning}"));
     let credentials = inputs.tls.as_ref();
     tls::start(credentials)?;
-    let start = bootstrap::open(config, when_empty, credentials)?;
+    let start = bootstrap::open(config, when_empty, &inputs.peers)?;
     let config = &start.config;
 
     // Before recovery, so that a start which cannot listen does not use up an incarnation.
@@ -64,10 +64,18 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     let addresses = [listen::address(&clients)?, listen::address(&peers)?];
     let mut progress = Progress::new("verifying the newest snapshot");
     let descriptors = DescriptorLimits::new(config, &memory::available::plan(config));
-    let peers = PeerPort::start(peers, peer_tls(config, credentials), descriptors.peer_handshakes)?;
+    let peers = PeerPort::start(peers, inputs.peers.clone(), descriptors.peer_handshakes)?;
     let http = http::start(config, addresses[0], credentials, descriptors, progress.clone())?;
     let (faults, clients) = faults::start(config, clients, &peers, &mut progress, &sighups)?;
     let clients = ClientPort::start(clients, config, &inputs, descriptors, progress.clone())?;
+
+    let optional_ports = [http.address(), clients.sentinel_address];
+    let ports = addresses.map(Some).into_iter().chain(optional_ports);
+    let ports = ["client", "peer", "http", "sentinel"].into_iter().zip(ports);
+    let ports: Vec<_> = ports.filter_map(|(kind, address)| Some((kind, address?))).collect();
+    if inputs.password.is_none() && inputs::is_empty(config) {
+        listen::refuse_if_open(config, &ports)?; // before it becomes a member
+    }
 
     let recover =
         |config: &_, directory: &DataDirectory| recovery::recover(config, directory, &progress);
@@ -79,9 +87,12 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     if let Ok(ShutdownReason::Disk(error)) = reasons.try_recv() {
         return Err(error.into());
     }
+    let users = state.server.recovered_users(&state.machine).users;
+    if !inputs::has_password(&users, inputs.password.is_some()) {
+        listen::refuse_if_open(&config, &ports)?;
+    }
     is_starting.store(false, Ordering::Release);
 
-    let optional_ports = [http.address(), clients.sentinel_address];
     let node = start_threads(
         &config,
         state,

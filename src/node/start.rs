@@ -82,8 +82,9 @@ pub fn start_threads(
     let pollers = client_poller::prepare(threads, descriptors.pollers)?;
 
     // What they share.
-    let peers = Peers::new(config, identity, known_peers, founding, &server, inputs.tls.as_ref());
+    let peers = Peers::new(config, identity, known_peers, founding, &server, inputs.peers);
     let mut node = assemble(setup, descriptors.clients, snapshot_urgency, inputs.password)?;
+    auth::peer_secret::start(setup, &node.auth, &peers)?;
     node.clients.leaves_answers = pollers.are_several();
     let node = Node {
         pollers,

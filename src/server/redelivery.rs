@@ -1,8 +1,8 @@
 //! Redelivery of pops: an element that may not have reached its client returns to its key.
 //!
 //! A pop commits before its reply is sent, so a server that fails in between would lose the
-//! element. With `redeliver_pops`, the entry of a pop carries a number from its server's
-//! [`PopLedger`], and every state machine *holds* the popped elements under that number.
+//! element. So the entry of a pop carries a number from its server's [`PopLedger`], and every state
+//! machine *holds* the popped elements under that number.
 //!
 //! ```text
 //!         begin               mark_received             the next pop, or `settle`
@@ -35,6 +35,9 @@ use crate::server::gateway::ClientId;
 /// yet unable to settle it, for example because its disk hangs.
 pub(crate) const HELD_MS_MAX: u64 = 30_000;
 
+/// A server renews a pop of a slow reader at this age, so that the leader does not return it.
+const RENEWED_AFTER_MS: u64 = HELD_MS_MAX / 3;
+
 /// The most confirmations that ride on one pop.
 const CONFIRMATIONS_PER_POP_MAX: usize = 256;
 
@@ -62,6 +65,8 @@ pub(crate) struct SettlementContext {
     now_ms: u64,
     /// On the leader, the members that have not fallen silent.
     pub(super) live_servers: Option<BTreeSet<u32>>,
+    /// The clients that can still get their replies, however long that takes.
+    pub(crate) reachable_clients: BTreeSet<ClientId>,
 }
 
 impl PopLedger {
@@ -97,6 +102,11 @@ impl PopLedger {
         self.in_transit_bytes -= self.in_transit.remove(&number).map_or(0, |(_, bytes)| bytes);
     }
 
+    /// Whether any pop has begun.
+    pub(crate) fn was_used(&self) -> bool {
+        self.last_number > 0
+    }
+
     /// The clients that have pops in transit.
     pub(crate) fn clients(&self) -> BTreeSet<ClientId> {
         self.in_transit.values().map(|(client, _)| *client).collect()
@@ -109,13 +119,17 @@ impl PopLedger {
         held: &[HeldPops],
         context: &SettlementContext,
     ) -> Vec<Settlement> {
-        let (mut confirmed, mut returned) = (Vec::new(), Vec::new());
+        let (mut confirmed, mut returned, mut renewed) = (Vec::new(), Vec::new(), Vec::new());
         for (id, pop) in held.iter().flat_map(HeldPops::iter) {
             let is_own = id.host == context.own;
             if is_own && self.received.contains(&id.number) {
                 confirmed.push((id, pop));
             } else if is_own && self.newly_received.contains(&id.number) {
                 // Its confirmation will probably ride on another pop.
+            } else if is_own && self.can_still_arrive(id.number, context) {
+                if context.now_ms.saturating_sub(pop.popped_ms) > RENEWED_AFTER_MS {
+                    renewed.push((id, pop));
+                }
             } else if self.is_abandoned(id, context.own) || context.leader_must_return(id, pop) {
                 returned.push((id, pop));
             }
@@ -124,7 +138,16 @@ impl PopLedger {
         self.received = std::mem::take(&mut self.newly_received);
         self.received.extend(confirmed.iter().map(|(id, _)| id.number));
         let confirm = next_batch(confirmed).map(Settlement::Confirm);
-        confirm.into_iter().chain(next_batch(returned).map(Settlement::Return)).collect()
+        let renew = next_batch(renewed).map(Settlement::Renew);
+        [confirm, next_batch(returned).map(Settlement::Return), renew]
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    fn can_still_arrive(&self, number: u64, context: &SettlementContext) -> bool {
+        let pop = self.in_transit.get(&number);
+        pop.is_some_and(|(client, _)| context.reachable_clients.contains(client))
     }
 
     /// Whether a pop that was not received is one of this server's that never will be.
@@ -154,6 +177,7 @@ impl Server {
             own: Host { server: id.0, incarnation: self.gateway.incarnation() },
             now_ms: self.log_time().0,
             live_servers: self.raft.is_leader().then(live),
+            reachable_clients: BTreeSet::new(),
         }
     }
 }

@@ -16,16 +16,22 @@ use thiserror::Error;
 
 use super::channel::Channel;
 use super::handshake::inquiry::{self, Request};
+use super::handshake::proof;
 use super::handshake::{self, ClusterFault, HandshakeError, Identity, PeerHistory};
+use super::secure::PeerSecurity;
 use super::secure::{self, PeerTls, TlsSession};
 use super::{lookup, socket};
 use crate::config::limits::{
     CONNECT_FAR_MS_MAX, CONNECT_MS_MAX, DIAL_BACKOFF_MS_MAX, DIAL_BACKOFF_MS_MIN,
 };
+use crate::config::naming::place;
 use crate::raft::types::ServerId;
 
 /// The usual timeout for establishing a connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(CONNECT_MS_MAX);
+
+/// A server without data computes a slow hash for its first proof.
+const PROOF_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// One attempt in this many has a longer timeout.
 pub const LONG_TIMEOUT_EVERY: u32 = 8;
@@ -85,7 +91,7 @@ pub struct Dialler<'a> {
     pub peer: ServerId,
     /// For each TCP connection attempt.
     pub timeout: Duration,
-    pub tls: Option<&'a PeerTls>,
+    pub security: &'a PeerSecurity,
 }
 
 impl Dialler<'_> {
@@ -119,16 +125,19 @@ impl Dialler<'_> {
         fault: &ClusterFault,
     ) -> Result<Option<String>, DialError> {
         // A client is waiting, so the TLS handshake gets no more time than the other steps.
-        let tls = self.tls.map(|tls| PeerTls { timeout: self.timeout, ..tls.clone() });
+        let security = self.security.with_timeout(self.timeout);
         try_addresses(name, None, |address| {
-            let (stream, session) = connect(address, self.peer, tls.as_ref(), self.timeout)?;
-            let channel = Channel { socket: &stream, session: session.as_ref() };
-            let deadline = Instant::now() + self.timeout;
-            match handshake::fault::request(channel, self.ours, self.peer, fault, deadline) {
-                Err(HandshakeError::Older(_)) => Ok(None),
-                Err(error) if session.is_none() && secure::is_closed(&error) => Ok(None),
-                result => result.map(Some).map_err(|source| DialError::Hello { address, source }),
-            }
+            let request = |channel: Channel<'_>| {
+                let deadline = Instant::now() + self.timeout;
+                match handshake::fault::request(channel, self.ours, self.peer, fault, deadline) {
+                    Err(HandshakeError::Older(_)) => Ok(None),
+                    Err(error) if channel.session.is_none() && secure::is_closed(&error) => {
+                        Ok(None)
+                    }
+                    result => result.map(Some),
+                }
+            };
+            Ok(open(address, self.peer, &security, self.timeout, request)?.0)
         })
     }
 
@@ -138,11 +147,11 @@ impl Dialler<'_> {
         version: u32,
         history: &dyn PeerHistory,
     ) -> Result<(Dialled, Option<TlsSession>), DialError> {
-        let (stream, session) = connect(address, self.peer, self.tls, self.timeout)?;
-        let channel = Channel { socket: &stream, session: session.as_ref() };
-        let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
-        let peer = handshake::initiate(channel, version, self.ours, self.peer, history, deadline)
-            .map_err(|source| DialError::Hello { address, source })?;
+        let greet = |channel: Channel<'_>| {
+            let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
+            handshake::initiate(channel, version, self.ours, self.peer, history, deadline)
+        };
+        let (peer, stream, session) = open(address, self.peer, self.security, self.timeout, greet)?;
         Ok((Dialled { stream, peer, version }, session))
     }
 }
@@ -153,10 +162,10 @@ pub(crate) fn inquire(
     name: &str,
     last_address: Option<SocketAddr>,
     request: &Request,
-    tls: Option<&PeerTls>,
+    security: &PeerSecurity,
     timeout: Duration,
 ) -> Result<(SocketAddr, Vec<u8>), DialError> {
-    Inquirer::default().inquire(name, last_address, request, tls, timeout)
+    Inquirer::default().inquire(name, last_address, request, security, timeout)
 }
 
 /// Sends inquiries to one peer, and keeps a TLS connection for the next one. A handshake costs far
@@ -173,29 +182,56 @@ impl Inquirer {
         name: &str,
         last_address: Option<SocketAddr>,
         request: &Request,
-        tls: Option<&PeerTls>,
+        security: &PeerSecurity,
         timeout: Duration,
     ) -> Result<(SocketAddr, Vec<u8>), DialError> {
-        let kept = self.kept.take();
-        let mut ask = |address, stream: TcpStream, session: Option<TlsSession>| {
-            let channel = Channel { socket: &stream, session: session.as_ref() };
-            let answer = inquiry::ask(channel, request, Instant::now() + timeout);
-            let answer = answer.map_err(|source| DialError::Hello { address, source })?;
-            self.kept = session.map(|session| (address, stream, session));
-            Ok((address, answer))
-        };
-        if let Some((address, stream, session)) = kept {
-            match ask(address, stream, Some(session)) {
-                Err(DialError::Hello { source, .. }) if secure::is_closed(&source) => {}
-                result => return result,
+        let ask = |channel: Channel<'_>| inquiry::ask(channel, request, Instant::now() + timeout);
+        if let Some((address, stream, session)) = self.kept.take() {
+            match ask(Channel { socket: &stream, session: Some(&session) }) {
+                Err(source) if secure::is_closed(&source) => {}
+                Err(source) => return Err(DialError::Hello { address, source }),
+                Ok(answer) => {
+                    self.kept = Some((address, stream, session));
+                    return Ok((address, answer));
+                }
             }
         }
-        let tls = tls.map(|tls| PeerTls { timeout, ..tls.clone() });
+        let (peer, security) = (ServerId(request.receiver), security.with_timeout(timeout));
         try_addresses(name, last_address, |address| {
-            let (stream, session) =
-                connect(address, ServerId(request.receiver), tls.as_ref(), timeout)?;
-            ask(address, stream, session)
+            let (answer, stream, session) = open(address, peer, &security, timeout, ask)?;
+            self.kept = session.map(|session| (address, stream, session));
+            Ok((address, answer))
         })
+    }
+}
+
+/// Connects, and runs the first `exchange`. Without TLS, a proof precedes it if this server or the
+/// peer demands one. A peer that does not might be too old to understand it.
+fn open<T>(
+    address: SocketAddr,
+    peer: ServerId,
+    security: &PeerSecurity,
+    timeout: Duration,
+    exchange: impl Fn(Channel<'_>) -> Result<T, HandshakeError>,
+) -> Result<(T, TcpStream, Option<TlsSession>), DialError> {
+    let mut needs_proof = security.keys.are_required();
+    loop {
+        let (stream, session) = connect(address, peer, security.tls.as_ref(), timeout)?;
+        let channel = Channel { socket: &stream, session: session.as_ref() };
+        let proved = match needs_proof && session.is_none() {
+            true => proof::initiate(
+                channel,
+                &security.keys,
+                place(peer.0),
+                Instant::now() + timeout.max(PROOF_TIMEOUT_MIN),
+            ),
+            false => Ok(()),
+        };
+        match proved.and_then(|()| exchange(channel)) {
+            Ok(result) => return Ok((result, stream, session)),
+            Err(source) if proof::is_demanded(&source) && !needs_proof => needs_proof = true,
+            Err(source) => return Err(DialError::Hello { address, source }),
+        }
     }
 }
 

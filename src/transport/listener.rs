@@ -256,6 +256,16 @@ impl Opening {
         Ok(Opening { stream, session, packet, deadline })
     }
 
+    /// Answers the dialler's proof, or demands one. The first packet is then the one behind it.
+    pub(crate) fn check_proof(
+        self,
+        keys: &handshake::proof::PeerKeys,
+    ) -> Result<Opening, HandshakeError> {
+        let channel = Channel { socket: &self.stream, session: self.session.as_ref() };
+        let packet = handshake::proof::answer(channel, self.packet, keys, self.deadline)?;
+        Ok(Opening { packet, ..self })
+    }
+
     pub(crate) fn is_encrypted(&self) -> bool {
         self.session.is_some()
     }

@@ -24,7 +24,20 @@ const REQUEST_BYTES: usize = 72;
 /// Offsets in the reply, which is an `nlmsghdr` and an `inet_diag_msg`.
 const TYPE_AT: usize = 4;
 const STATE_AT: usize = 17;
+const TIMER_AT: usize = 18;
+const RETRANSMISSIONS_AT: usize = 19;
 const SEND_QUEUE_AT: usize = 76;
+
+/// The timer that runs while sent data is unacknowledged. A closed window has another.
+const RETRANSMISSION_TIMER: u8 = 1;
+
+/// The output of one socket.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SendQueue {
+    pub unacknowledged_bytes: u64,
+    /// The other host does not answer. Otherwise any delay is due to its reader.
+    pub is_retransmitting: bool,
+}
 
 /// Looks up the send queues of this process' sockets. The default finds them all empty.
 #[derive(Default)]
@@ -46,13 +59,13 @@ impl SendQueues {
     }
 
     /// `None` if the connection no longer exists.
-    pub(crate) fn unacknowledged_bytes(&self, stream: &TcpStream) -> Option<u64> {
+    pub(crate) fn get(&self, stream: &TcpStream) -> Option<SendQueue> {
         let found = self.0.as_ref().and_then(|netlink| query(&netlink.lock(), stream).ok());
-        found.or_else(|| stream.peer_addr().ok().map(|_| 0))
+        found.or_else(|| stream.peer_addr().ok().map(|_| SendQueue::default()))
     }
 }
 
-fn query(mut netlink: &Socket, stream: &TcpStream) -> io::Result<u64> {
+fn query(mut netlink: &Socket, stream: &TcpStream) -> io::Result<SendQueue> {
     netlink.send(&request(stream.local_addr()?, stream.peer_addr()?))?;
     let mut reply = [0; SEND_QUEUE_AT + 4];
     let is_complete = netlink.read(&mut reply)? == reply.len();
@@ -62,7 +75,10 @@ fn query(mut netlink: &Socket, stream: &TcpStream) -> io::Result<u64> {
         return Err(io::Error::other("sock_diag does not find the connection"));
     }
     let [.., a, b, c, d] = reply;
-    Ok(u32::from_ne_bytes([a, b, c, d]).into())
+    Ok(SendQueue {
+        unacknowledged_bytes: u32::from_ne_bytes([a, b, c, d]).into(),
+        is_retransmitting: reply[TIMER_AT] == RETRANSMISSION_TIMER && reply[RETRANSMISSIONS_AT] > 0,
+    })
 }
 
 fn request(local: SocketAddr, peer: SocketAddr) -> Vec<u8> {

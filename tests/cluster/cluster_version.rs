@@ -31,14 +31,14 @@ fn the_version_waits_for_a_member_that_has_never_run() {
     let mut client = Connection::open(&cluster.address(leader));
     assert_eq!(client.call("SET key value"), "+OK");
     assert!(client.call("TIME").starts_with("-ERR TIME needs cluster version 6"));
-    let waiting = "cluster version 1; 8 waits for n3 (older, or down)";
+    let waiting = "cluster version 1; 9 waits for n3 (older, or down)";
     assert_eq!(last_status_line(&cluster, leader), waiting);
     assert_eq!(directory_format(&cluster, leader), 2, "an older binary may still open it");
 
     cluster.serve(3);
     for id in 1..=3 {
         wait_for("the version rises, and older binaries are kept out", REPLY_TIMEOUT, || {
-            let is_raised = last_status_line(&cluster, id) == "cluster version 8";
+            let is_raised = last_status_line(&cluster, id) == "cluster version 9";
             (is_raised && directory_format(&cluster, id) == 9).then_some(())
         });
     }
@@ -251,6 +251,16 @@ fn a_directory_of_cluster_version_7_is_replayed_with_its_budget_and_without_its_
     ] {
         assert_eq!(client.request(command).join(" "), reply, "{command}");
     }
+}
+
+#[test]
+fn a_directory_of_cluster_version_9_is_served_and_returns_its_held_pop() {
+    let cluster = with_fixture("cluster-9");
+    cluster.serve(1);
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    assert_eq!(client.request("MGET before after"), ["*2", "+snapshot", "+log"]);
+    let has_returned = || (client.integer("SISMEMBER jobs a") == 1).then_some(());
+    wait_for("the member returns", REPLY_TIMEOUT, has_returned);
 }
 
 #[test]

@@ -242,16 +242,34 @@ fn pipelined_histories_hold_across_transfers_kills_and_a_lost_majority() {
 }
 
 #[test]
-fn a_batch_that_is_sent_and_closed_runs_up_to_its_first_pop_and_the_rest_is_logged() {
+fn a_batch_that_is_sent_and_closed_runs_to_its_end_and_pops_nothing() {
     let cluster = Cluster::start(1);
     let mut observer = cluster.client(1);
+    let requests = [
+        "LPOP waiting",
+        "BLPOP waiting 0",
+        "MULTI\nRPOP waiting\nINCR transactions\nEXEC",
+        "SET first 1 NX EX 600",
+        "RPOPLPUSH waiting waiting",
+        "EVAL \"return redis.call('HSET', 'door', 'lock', 'none')\" 0",
+    ];
     assert_eq!(observer.retry("RPUSH waiting job"), ":1");
-    let batch = "RPUSH jobs job\n".repeat(300) + "LPOP waiting\nGET a\nSET a 1\nSET b 1\n";
-    Connection::open(&cluster.address(1)).send(&batch);
-    cluster.wait_for_log(1, "at least 3 writes that it had sent were not executed");
-    let replies = ["LLEN jobs", "LLEN waiting", "EXISTS a b"].map(|it| observer.retry(it));
-    assert_eq!(replies, [":300", ":1", ":0"]);
+    for (round, request) in (1..).zip(requests) {
+        let pushes = "RPUSH jobs job\n".repeat(300);
+        let batch = format!("{pushes}{request}\n{pushes}{request}\nGET a\nINCR finished\n");
+        cluster.pause(1); // so that the client has gone before the first reply
+        Connection::open(&cluster.address(1)).send(&batch);
+        cluster.resume(1);
+        wait_for(request, REPLY_TIMEOUT, || {
+            let replies = ["GET finished", "LLEN waiting"].map(|it| observer.retry(it));
+            (replies == [format!("+{round}"), ":1".to_owned()]).then_some(())
+        });
+    }
+    let replies =
+        ["LLEN jobs", "GET transactions", "EXISTS first door"].map(|it| observer.retry(it));
+    assert_eq!(replies, [":3600", "+2", ":2"]);
 
+    // As in Redis, nothing is executed behind a command that has blocked.
     Connection::open(&cluster.address(1)).send("BLPOP nothing 0\nSET a 1\nGET a\nSET b 1\n");
     cluster.wait_for_log(1, "at least 2 writes that it had sent were not executed");
 }

@@ -128,8 +128,12 @@ fn a_panic_in_one_thread_exits_the_process() {
         has_joined: false,
     };
     let address = cluster.peer_address(1);
-    let dialler =
-        Dialler { ours: &faulty_peer, peer: ServerId(1), timeout: CONNECT_TIMEOUT, tls: None };
+    let dialler = Dialler {
+        ours: &faulty_peer,
+        peer: ServerId(1),
+        timeout: CONNECT_TIMEOUT,
+        security: &Default::default(),
+    };
     let (dialled, _) = wait_for("the server accepts peers", LEADER_TIMEOUT, || {
         dialler.dial(&address, None, &NoKnownPeers).ok()
     });

@@ -15,6 +15,12 @@ const OPEN_NOTES: &str = "\
 # network can read and write all keys. To require a password, add RAFT_PASSWORD or
 # RAFT_PASSWORD_FILE to the environment below.";
 
+/// Not a setting, because users add an `[auth]` section of their own.
+const NO_PASSWORD: &str =
+    "    # The ports are published only on this host. A password takes precedence over this.
+    RAFT_NO_PASSWORD: \"yes\"
+";
+
 const SECURE_NOTES: &str = "\
 # First create the certificates and the password beside this file:
 #
@@ -86,6 +92,7 @@ pub fn text(arguments: &ComposeArguments) -> Result<String, Failure> {
     }
     let values = [
         ("notes", if *secure { SECURE_NOTES } else { OPEN_NOTES }),
+        ("no_password", if *secure { "" } else { NO_PASSWORD }),
         ("image", &image),
         ("config", &indented(&config, 6)),
         ("memory", &format!("{}m", memory.div_ceil(1 << 20))),

@@ -11,7 +11,7 @@ x-server: &server
   environment:
     # The server reads the password variables only if this is set, whichever Dockerfile was used.
     RAFT_SINGLE_CONFIG: /etc/raft-server-single.toml
-    CLUSTER_TOML: |
+${no_password}    CLUSTER_TOML: |
 ${config}
   entrypoint:
     - sh

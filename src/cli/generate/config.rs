@@ -7,7 +7,7 @@ use crate::config::{ClusterConfig, PLACEHOLDER_CLUSTER, naming};
 use crate::storage::directory::random_id;
 use clap::Args;
 
-use super::{quoted, warn_of_open_cluster};
+use super::{PASSWORD_QUESTION, quoted, warn_of_open_cluster};
 use crate::cli::exit::{Failure, failure};
 
 const SAMPLE: &str = include_str!("../../../cluster.toml");
@@ -21,11 +21,6 @@ const HEADER: &str = "\
 # --check-config to that command to check the host without starting, and to see every setting.
 # A size or duration may carry a unit, in quotes: \"64MiB\", \"250ms\".
 ";
-
-/// The default is off, because a file from before this setting must keep its behaviour.
-pub(super) const WAIT_FOR_RESTORE: &str = "\
-# If all data is lost, wait for a restore instead of founding an empty cluster.
-wait_for_restore = true";
 
 /// The ports for clients, peers, HTTP and Sentinel clients.
 const PORTS: [(&str, u16); 4] =
@@ -56,13 +51,16 @@ pub struct ConfigArguments {
     #[arg(long, value_name = "DIR")]
     backups: Option<PathBuf>,
     /// Turn on TLS and a password. Create the files with `raft-server certs`, and put a password
-    /// into the file `password`. Without this, a cluster on other hosts gets no dashboard
+    /// into the file `password`
     #[arg(long)]
     secure: bool,
+    /// Let in everyone who can reach the hosts, without a password. There is then no dashboard
+    #[arg(long, conflicts_with = "secure")]
+    no_password: bool,
 }
 
 pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
-    let ConfigArguments { hosts, cluster, data, backups, secure } = arguments;
+    let ConfigArguments { hosts, cluster, data, backups, secure, no_password } = arguments;
     let cluster = match cluster {
         Some(cluster) => cluster.clone(),
         None => format!("raft-{:016x}", random_id().map_err(failure)?),
@@ -78,6 +76,7 @@ pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
         let (before, section) = text.split_once("\n[dashboard]").expect("the sample has it");
         let section = section.replacen("\nenabled = true", "\nenabled = false", 1);
         text = format!("{before}\n[dashboard]{section}");
+        text = text.replace("\n#no_password", "\nno_password");
     }
     let placeholder = format!(
         "# `init` and `serve` reject this placeholder.\nid = {}",
@@ -87,8 +86,7 @@ pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
 
     if let Some(directory) = backups {
         let directory = quoted(&directory.to_string_lossy());
-        let setting = format!("\ndirectory = {directory}\n{WAIT_FOR_RESTORE}");
-        text = text.replace("\n#directory = \"backups\"", &setting);
+        text = text.replace("\n#directory = \"backups\"", &format!("\ndirectory = {directory}"));
     }
 
     let (default_data, hosts) = match hosts.is_empty() {
@@ -102,11 +100,14 @@ pub fn text(arguments: &ConfigArguments) -> Result<String, Failure> {
         text += &server(index + 1, host, earlier_on_host);
         text += &format!("data = {}\n", quoted(&data.to_string_lossy()));
     }
-    checked(text).inspect(|_| {
-        if is_exposed {
-            warn_of_open_cluster("protect the ports with a firewall");
+    let text = checked(text)?;
+    if is_exposed {
+        if !no_password {
+            return Err(Failure::usage(PASSWORD_QUESTION));
         }
-    })
+        warn_of_open_cluster("protect the ports with a firewall");
+    }
+    Ok(text)
 }
 
 /// A short file, with these further sections, for servers that each have a container.

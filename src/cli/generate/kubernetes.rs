@@ -3,9 +3,11 @@
 use clap::Args;
 
 use super::{
-    IMAGE, config, fill, indented, parse_reference, parse_size, quoted, warn_of_open_cluster,
+    IMAGE, PASSWORD_QUESTION, config, fill, indented, parse_reference, parse_size, quoted,
+    warn_of_open_cluster,
 };
 use crate::cli::exit::Failure;
+use crate::cli::output;
 
 /// A pod's `controller-revision-hash` label adds 11 characters to the name, and may have 63.
 const NAME_BYTES_MAX: usize = 52;
@@ -25,6 +27,18 @@ password_file = \"password\"
 const OPEN_SECTIONS: &str = "
 [dashboard]
 enabled = false
+";
+
+const NO_PASSWORD_SECTION: &str = "
+[auth]
+no_password = true
+";
+
+/// The file is still of use, because RAFT_PASSWORD can be added to it from a Secret.
+const UNDECIDED_NOTES: &str = "\
+#
+# The pods refuse to start without a password. Generate this file with --secure or --no-password,
+# or give them RAFT_PASSWORD. The NetworkPolicy at the end says which labels clients need.
 ";
 
 const OPEN_NOTES: &str = "\
@@ -103,10 +117,12 @@ pub struct KubernetesArguments {
     /// The cluster's id, which no other cluster may have [default: NAME.NAMESPACE]
     #[arg(long, value_name = "ID")]
     cluster: Option<String>,
-    /// Turn on TLS and a password, from a Secret; the output says how to create it. Without
-    /// this, there is no dashboard, and a NetworkPolicy admits only pods with a label
+    /// Turn on TLS and a password, from a Secret; the output says how to create it
     #[arg(long)]
     secure: bool,
+    /// Have no password and no dashboard. A NetworkPolicy admits only pods with a label
+    #[arg(long, conflicts_with = "secure")]
+    no_password: bool,
 }
 
 pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
@@ -118,7 +134,8 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
             fill(SECURITY_NOTES, &names),
             format!("              - secret:\n                  name: {name}\n"),
         ),
-        false => (OPEN_NOTES.to_owned(), String::new()),
+        false if arguments.no_password => (OPEN_NOTES.to_owned(), String::new()),
+        false => (UNDECIDED_NOTES.to_owned(), String::new()),
     };
     let config = indented(&cluster_file(arguments)?, 4);
     let (backup_mount, backup_claim) = match &arguments.backups {
@@ -141,10 +158,14 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
     let mut text = fill(include_str!("kubernetes.yml"), &[&names[..], &values[..]].concat());
     if !secure {
         text += &fill(include_str!("network-policy.yml"), &names);
-        warn_of_open_cluster(&format!(
+        let advice = format!(
             "check that the network plugin enforces the NetworkPolicy, which admits only clients \
              in the namespace {namespace} with the label {name}-client=true"
-        ));
+        );
+        match arguments.no_password {
+            true => warn_of_open_cluster(&advice),
+            false => output::warn(&format!("the pods will refuse to start: {PASSWORD_QUESTION}")),
+        }
     }
     Ok(text)
 }
@@ -153,12 +174,11 @@ pub fn text(arguments: &KubernetesArguments) -> Result<String, Failure> {
 fn cluster_file(arguments: &KubernetesArguments) -> Result<String, Failure> {
     let KubernetesArguments { name, namespace, replicas, cluster, secure, .. } = arguments;
     let cluster = cluster.clone().unwrap_or_else(|| format!("{name}.{namespace}"));
-    let backup =
-        arguments.backups.as_ref().map(|_| [BACKUP_SECTION, config::WAIT_FOR_RESTORE, "\n"]);
-    let backup = &backup.unwrap_or_default().concat();
+    let backup = if arguments.backups.is_some() { BACKUP_SECTION } else { "" };
+    let auth = if arguments.no_password { NO_PASSWORD_SECTION } else { "" };
     let security = if *secure { SECURE_SECTIONS } else { OPEN_SECTIONS };
     let hosts = (0..*replicas).map(|ordinal| format!("{name}-{ordinal}.{name}.{namespace}.svc"));
-    config::for_containers(&cluster, &[security, backup].concat(), hosts)
+    config::for_containers(&cluster, &[auth, security, backup].concat(), hosts)
 }
 
 fn parse_name(text: &str) -> Result<String, String> {

@@ -38,13 +38,15 @@ spec:
     - name: sentinel
       port: 7301
 ---
-# Sends each connection to a server that is ready.
+# Sends all connections of a pod to one server that is ready. A program whose connections reach
+# different servers can miss a message.
 apiVersion: v1
 kind: Service
 metadata:
   name: ${name}-client
   namespace: ${namespace}
 spec:
+  sessionAffinity: ClientIP
   selector:
     app.kubernetes.io/name: raft-server
     app.kubernetes.io/instance: ${name}

@@ -74,10 +74,14 @@ pub fn run(command: &GenerateCommand, program: fn() -> clap::Command) -> Result<
 }
 
 /// For a cluster that other hosts can reach, and that has neither TLS nor a password.
+/// What the operator must decide before other hosts can reach a server.
+const PASSWORD_QUESTION: &str = "add --secure for TLS and a password, or --no-password to let \
+    whoever can reach a server read and write all keys";
+
 fn warn_of_open_cluster(advice: &str) {
     output::warn(&format!(
-        "without --secure, whoever can reach a server can read and write all keys. The dashboard \
-         and its console are turned off. Add --secure, or {advice}"
+        "with --no-password, whoever can reach a server can read and write all keys. The dashboard \
+         and its console are turned off; {advice}"
     ));
 }
 

@@ -61,7 +61,9 @@ impl Authors {
             let name = match change {
                 UserChange::Set { name, .. } => name,
                 UserChange::FirstPassword(_) | UserChange::ResetDefault(_) => DEFAULT_USER.into(),
-                UserChange::Delete { .. } => return,
+                UserChange::Delete { .. }
+                | UserChange::PeerSecret(_)
+                | UserChange::DemandPeerSecret => return,
             };
             self.0.borrow_mut().insert(entry.id.index.0, name);
         }

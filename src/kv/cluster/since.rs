@@ -122,3 +122,14 @@ pub(crate) const LARGE_PAYLOADS: ClusterVersion = ClusterVersion::V8;
 pub(crate) const CLIENT_LEASES: ClusterVersion = ClusterVersion::V8;
 /// A script that moves data out of a key pays again to refill that key.
 pub(crate) const MOVED_CHARGES: ClusterVersion = ClusterVersion::V8;
+
+// Version 9.
+
+/// A write that deletes or overwrites a key, or removes a member, discards its held elements.
+pub(crate) const DISCARDED_POPS: ClusterVersion = ClusterVersion::V9;
+/// SPOP may be held like the other pops.
+pub(crate) const HELD_SET_POPS: ClusterVersion = ClusterVersion::V9;
+/// A server may renew a held pop whose reply waits for a slow reader.
+pub(crate) const RENEWED_POPS: ClusterVersion = ClusterVersion::V9;
+/// The log holds a secret, which a peer without TLS must prove if the cluster has a password.
+pub(crate) const PEER_SECRET: ClusterVersion = ClusterVersion::V9;

@@ -5,6 +5,7 @@
 //! log: [`BlockingCall`] tells that server what to wait for.
 
 mod demand;
+pub(super) mod effects;
 mod wait;
 
 use std::ops::Range;
@@ -36,13 +37,11 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "like LMPOP, but waits for an element";
     "BLMOVE" "key newkey LEFT|RIGHT LEFT|RIGHT timeout", exactly(5),
         Grow(|w, a| list::move_element(w, checked(a)?)),
-        [Write List Slow Blocking] [At(0): ReadAndWrite, At(1): Write] Element + MovesData
-        + TakesJob,
+        [Write List Slow Blocking] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
         "like LMOVE, but waits for an element";
     "BRPOPLPUSH" "key newkey timeout", exactly(3),
         Grow(|w, a| list::move_right_to_left(w, checked(a)?)),
-        [Write List Slow Blocking] [At(0): ReadAndWrite, At(1): Write] Element + MovesData
-        + TakesJob,
+        [Write List Slow Blocking] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
         "the same as BLMOVE key newkey RIGHT LEFT timeout";
 
     since V6 in SortedSet;

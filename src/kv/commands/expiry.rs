@@ -221,7 +221,7 @@ impl Store {
                 self.set_deadline(entry, key, Some(deadline));
                 entry.notify(Class::Generic, "expire", key);
             }
-            Lifetime::Expired => self.delete_existing(entry, key),
+            Lifetime::Expired => _ = self.delete(entry, key),
         }
     }
 }

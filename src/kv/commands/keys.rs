@@ -81,11 +81,11 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Keyspace Read Slow] [Filtered],
         "returns a random key, or _ if there is none";
     "MOVE" "key database", exactly(2), Shrink(move_key),
-        [Keyspace Write Fast] [At(0): ReadAndWrite] + CrossesDatabases + AddsLittle,
+        [Keyspace Write Fast] [At(0): ReadAndWrite] + CrossesDatabases + AddsLittle + RemovesKeys,
         "moves the key to another database: 1 if moved, 0 if no key or it exists there",
         help: &["The key keeps its time to live.", "Example: MOVE color 1"];
     "SWAPDB" "database database", exactly(2), Shrink(swap_databases),
-        [Keyspace Write Fast Dangerous] [] + CrossesDatabases,
+        [Keyspace Write Fast Dangerous] [] + CrossesDatabases + RemovesKeys,
         "exchanges the keys of two databases",
         help: &[
             "Aborts every transaction that watches a key of either database.",
@@ -97,10 +97,10 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Keyspace Write Slow] [At(0): Read, At(1): Write],
         "copies the key to a database";
     "FLUSHDB" "", exactly(0), Shrink(|writer, _| flush(writer, Some(writer.database))),
-        [Keyspace Write Slow Dangerous] [] + FlushesDatabase,
+        [Keyspace Write Slow Dangerous] [] + FlushesDatabase + RemovesKeys,
         "deletes every key of the database";
     "FLUSHALL" "", exactly(0), Shrink(|writer, _| flush(writer, None)),
-        [Keyspace Write Slow Dangerous] [],
+        [Keyspace Write Slow Dangerous] [] + RemovesKeys,
         "deletes every key of all databases";
     "OBJECT" "ENCODING|VERSION|REFCOUNT|IDLETIME|FREQ key", exactly(2), Read(object),
         [Keyspace Read Slow] [At(1): ReadOrWrite],
@@ -131,6 +131,7 @@ fn parse_delete(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
 impl Store {
     /// Returns whether the key existed.
     pub(super) fn delete(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) -> bool {
+        self.discard_held(entry, key);
         let exists = self.find(key).is_some();
         if exists {
             self.delete_existing(entry, key);

@@ -38,10 +38,10 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write List Slow] [Counted(0): ReadAndWrite] + Pops,
         "pops from the first list that exists, and returns its key and the elements";
     "LMOVE" "key newkey LEFT|RIGHT LEFT|RIGHT", exactly(4), Grow(move_element),
-        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData + TakesJob,
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
         "pops an element from one list, pushes it onto another, and returns it";
     "RPOPLPUSH" "key newkey", exactly(2), Grow(move_right_to_left),
-        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData + TakesJob,
+        [Write List Slow] [At(0): ReadAndWrite, At(1): Write] Element + MovesData,
         "the same as LMOVE key newkey RIGHT LEFT";
     "LLEN" "key", exactly(1), Read(length::<List>),
         [Read List Fast] [At(0): ReadOrWrite] Arguments,
@@ -62,10 +62,10 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write List Slow] [At(0): Write] Linear + WritesAnywhere,
         "inserts next to the pivot and returns the new length, or -1 without a pivot";
     "LREM" "key count element", exactly(3), Shrink(remove),
-        [Write List Slow] [At(0): Write] Linear + WritesAnywhere,
+        [Write List Slow] [At(0): Write] Linear + WritesAnywhere + RemovesNamed,
         "removes count occurrences, from the right if negative, or all if 0";
     "LTRIM" "key start stop", exactly(3), Shrink(trim),
-        [Write List Slow] [At(0): Write] Linear,
+        [Write List Slow] [At(0): Write] Linear + TrimsList,
         "keeps only the elements from start to stop";
 };
 
@@ -294,12 +294,19 @@ fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
         return Err(Failure::cannot_negate());
     }
     let (end, count) = End::of_sign(count);
-    let Some(list) = writer.get::<List>(key)? else { return Ok(integer(0)) };
-    let candidates = end.elements(list, list.len());
-    let mut found = occurrences(candidates, arguments.word()?, all_if_zero(count), writer.budget)?;
+    let (wanted, limit) = (arguments.word()?, all_if_zero(count));
+    let mut found = match writer.get::<List>(key)? {
+        Some(list) => occurrences(end.elements(list, list.len()), wanted, limit, writer.budget)?,
+        None => Vec::new(),
+    };
     found.sort_unstable();
     let runs = || found.chunk_by(|left, right| left + 1 == *right);
     writer.budget.charge(Step::RemoveFromList, runs().count())?;
+    if found.len() < limit {
+        let is_of_list = |origin| matches!(origin, PopOrigin::Left | PopOrigin::Right);
+        let named = Some(std::slice::from_ref(wanted));
+        writer.discard_held(key, named, |origin, it| is_of_list(origin) && *it == **wanted)?;
+    }
     writer.update_as("lrem", key, |list: &mut List| {
         // From the right, so that the remaining positions stay valid.
         for run in runs().rev() {
@@ -315,9 +322,12 @@ fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let len = writer.get(key)?.map_or(0, List::len);
     let kept = index_range(start, stop, len);
     if kept.is_empty() {
+        if kept_by_trim(start, stop) == 0 {
+            writer.discard_all_held(key);
+        }
         if len > 0 {
             writer.notify(Class::List, "ltrim", key);
-            writer.delete(key);
+            writer.empty(key);
         }
         return Ok(Reply::Ok);
     }
@@ -327,6 +337,11 @@ fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
         list.remove_range(0..kept.start);
     })?;
     Ok(Reply::Ok)
+}
+
+/// How many elements LTRIM keeps of a list of any length.
+pub(super) fn kept_by_trim(start: i64, stop: i64) -> usize {
+    index_range(start, stop, usize::MAX / 2).len()
 }
 
 /// The positions of the first `limit` candidates that equal `wanted`.

@@ -52,6 +52,7 @@ mod support;
 mod table;
 
 pub(crate) use super::store::SubscriptionKind;
+pub(crate) use blocking::effects::Removal;
 pub(crate) use blocking::{BlockingCall, Demand, Supply};
 pub(crate) use channels::{
     SENTINEL_CHANNELS, SubscriptionEdit, SubscriptionUpdate, is_sentinel_channel,
@@ -71,4 +72,4 @@ pub(super) use support::{
     BLOCK_BYTES, Budget, Failure, READ_COPY_BYTES_MAX, Random, Step, VISITS_PER_MS, finished,
 };
 pub use support::{Section, Spec, excerpt};
-pub(crate) use table::{TABLE, find, form, parse, parse_local_read, takes_job_or_lock};
+pub(crate) use table::{TABLE, find, form, parse, parse_local_read};

@@ -3,7 +3,9 @@
 //! A pop is settled by the first entry that confirms or returns it. A later entry finds nothing, so
 //! any server may repeat a [`Settlement`] whose outcome is unknown.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use super::channels::subscriptions::{parse_host, unsigned};
 use super::list::End;
@@ -11,7 +13,8 @@ use super::support::{
     Arguments, Budget, CommandRow, Executed, Failure, Random, Writer, commands, integer,
 };
 use crate::kv::bytes::Bytes;
-use crate::kv::collections::{List, SortedSet};
+use crate::kv::cluster::since;
+use crate::kv::collections::{CollectionType, List, Set, SortedSet};
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Call, Proposal, Statement};
@@ -20,11 +23,14 @@ use crate::kv::store::{Databases, EntryContext, HeldPop, PopId, PopOrigin};
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     // It is never refused: the store has counted the elements while they were held.
     since V7 in Log;
-    "SETTLEPOPS" "CONFIRM|RETURN server incarnation number [server incarnation number ...]",
+    "SETTLEPOPS" "CONFIRM|RETURN|RENEW server incarnation number [server incarnation number ...]",
         at_least(4), Shrink(settle),
         [Write Slow] [Keyless],
-        "discards held elements, or returns them to their keys";
+        "discards held elements, returns them to their keys, or holds them longer";
 };
+
+/// The cost of rebuilding a request, for each of its elements.
+const VISITS_PER_HELD_ELEMENT: usize = 8;
 
 /// What a server has decided about some held pops.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +40,8 @@ pub(crate) enum Settlement {
     /// The clients may not have received them. The reply has two numbers: the elements that have
     /// returned, and those whose key has expired or changed its type.
     Return(Vec<PopId>),
+    /// The replies wait for slow readers, so the pops must not become overdue.
+    Renew(Vec<PopId>),
 }
 
 impl Settlement {
@@ -42,6 +50,7 @@ impl Settlement {
         let (verb, ids) = match self {
             Settlement::Confirm(ids) => ("CONFIRM", ids),
             Settlement::Return(ids) => ("RETURN", ids),
+            Settlement::Renew(ids) => ("RENEW", ids),
         };
         let numbers = |id: PopId| [id.host.server.into(), id.host.incarnation, id.number];
         let mut words = vec![Bytes::from(verb)];
@@ -73,6 +82,47 @@ impl Writer<'_, '_> {
         let (index, popped_ms) = (entry.index, store.clock_ms());
         let pop = HeldPop { index, popped_ms, key: key.into(), deadline, elements };
         store.held_pops.push(id, pop);
+    }
+
+    /// Call it before a write that removes every element of `key`, whatever the key holds.
+    pub(super) fn discard_all_held(&mut self, key: &[u8]) {
+        // Selecting an unused database would create its store.
+        if self.reader().store.may_discard_held(self.entry) {
+            self.select(self.database).0.held_pops.discard_all(key);
+        }
+    }
+
+    /// Call it for a write that removes the chosen elements of `key`, once nothing else can fail.
+    /// Those are among the `named` ones, if the write names any.
+    pub(super) fn discard_held(
+        &mut self,
+        key: &[u8],
+        named: Option<&[Bytes]>,
+        is_removed: impl Fn(PopOrigin, &[u8]) -> bool,
+    ) -> Result<(), Failure> {
+        let store = self.reader().store;
+        if store.may_discard_held(self.entry) {
+            let (ids, elements) = store.held_pops.affected(key, named);
+            self.budget.visit(elements * VISITS_PER_HELD_ELEMENT)?;
+            let held = &mut self.select(self.database).0.held_pops;
+            ids.into_iter().for_each(|id| held.discard(id, key, &is_removed));
+        }
+        Ok(())
+    }
+
+    /// Like `discard_held`, for SREM and ZREM. Fails if the key does not hold a `C`.
+    pub(super) fn discard_held_members<C: CollectionType>(
+        &mut self,
+        key: &[u8],
+        members: &[Bytes],
+        is_of_type: fn(PopOrigin) -> bool,
+    ) -> Result<(), Failure> {
+        if !self.reader().store.may_discard_held(self.entry) {
+            return Ok(());
+        }
+        self.get::<C>(key)?;
+        let set = LazyCell::new(|| BTreeSet::from_iter(members.iter().map(|it| &it[..])));
+        self.discard_held(key, Some(members), |origin, it| is_of_type(origin) && set.contains(it))
     }
 }
 
@@ -107,6 +157,13 @@ fn settle(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
             Ok(Reply::Ok)
         }
         b"RETURN" => Ok(return_pops(writer, &ids)),
+        b"RENEW" if writer.entry.version >= since::RENEWED_POPS => {
+            for store in writer.databases.stores_mut() {
+                let now_ms = store.clock_ms();
+                ids.iter().for_each(|id| store.held_pops.edit(*id, |pop| pop.popped_ms = now_ms));
+            }
+            Ok(Reply::Ok)
+        }
         _ => Err(Failure::syntax()),
     }
 }
@@ -126,6 +183,11 @@ fn return_pops(writer: &mut Writer<'_, '_>, ids: &[PopId]) -> Reply {
     let (mut returned, mut dropped) = (0, 0);
     for (database, pop) in pops {
         writer.database = database;
+        if writer.entry.version >= since::DISCARDED_POPS
+            && writer.reader().store.awaits_removal(&pop.key)
+        {
+            continue; // the removal would have discarded it
+        }
         let count = if put_back(writer, pop) { &mut returned } else { &mut dropped };
         *count += pop.element_count();
     }
@@ -143,7 +205,8 @@ fn put_back(writer: &mut Writer<'_, '_>, pop: &HeldPop) -> bool {
     let written = match pop.elements[0].0 {
         PopOrigin::Left => push_elements(writer, pop, End::Left),
         PopOrigin::Right => push_elements(writer, pop, End::Right),
-        PopOrigin::Score(_) => add_members(writer, pop),
+        PopOrigin::Score(_) => add_scored_members(writer, pop),
+        PopOrigin::Member => add_members(writer, pop),
     };
     if lost_deadline.is_some() {
         let (store, entry) = writer.select(writer.database);
@@ -158,8 +221,13 @@ fn push_elements(writer: &mut Writer<'_, '_>, pop: &HeldPop, end: End) -> Result
     })
 }
 
-/// A member that was added again in the meantime keeps its newer score.
 fn add_members(writer: &mut Writer<'_, '_>, pop: &HeldPop) -> Result<(), Failure> {
+    let add = |set: &mut Set| pop.elements().filter(|member| set.insert(member)).count();
+    writer.update_as("sadd", &pop.key, add).map(drop)
+}
+
+/// A member that was added again in the meantime keeps its newer score.
+fn add_scored_members(writer: &mut Writer<'_, '_>, pop: &HeldPop) -> Result<(), Failure> {
     writer
         .update_as("zadd", &pop.key, |set: &mut SortedSet| {
             let len_before = set.len();

@@ -8,19 +8,21 @@ use super::support::{
     all_if_zero, commands, flag, integer, length, scan, stored_bytes,
 };
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::since;
 use crate::kv::collections::{Member, Set};
 use crate::kv::reply::Reply;
+use crate::kv::store::PopOrigin;
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     since V6 in Set;
-    "SADD" "key member [member ...]", at_least(2), Grow(|w, a| change_each(w, a, Set::insert)),
+    "SADD" "key member [member ...]", at_least(2), Grow(add),
         [Write Set Fast] [At(0): Write] Arguments,
         "adds the members and returns how many are new";
-    "SREM" "key member [member ...]", at_least(2), Shrink(|w, a| change_each(w, a, Set::remove)),
+    "SREM" "key member [member ...]", at_least(2), Shrink(remove),
         [Write Set Fast] [At(0): Write] Arguments,
         "removes the members and returns how many existed";
     "SPOP" "key [count]", at_least(1), Shrink(pop),
-        [Write Set Fast] [At(0): ReadAndWrite] Element or Linear + TakesJob,
+        [Write Set Fast] [At(0): ReadAndWrite] Element or Linear + Pops,
         "removes and returns a random member, or that many";
     "SMOVE" "key newkey member", exactly(3), Grow(move_member),
         [Write Set Fast] [At(0): ReadAndWrite, At(1): Write] Arguments + MovesData,
@@ -66,14 +68,17 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "sets newkey to the result of SDIFF and returns its size";
 };
 
-fn change_each(
-    writer: &mut Writer<'_, '_>,
-    mut arguments: Arguments<'_>,
-    change: fn(&mut Set, &[u8]) -> bool,
-) -> Executed {
+fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, members) = (arguments.word()?, arguments.rest());
-    let change = |set: &mut Set| members.iter().filter(|member| change(set, member)).count();
-    writer.update_as(arguments.command(), key, change).map(integer)
+    let add = |set: &mut Set| members.iter().filter(|member| set.insert(member)).count();
+    writer.update_as("sadd", key, add).map(integer)
+}
+
+fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, members) = (arguments.word()?, arguments.rest());
+    writer.discard_held_members::<Set>(key, members, |it| it == PopOrigin::Member)?;
+    let remove = |set: &mut Set| members.iter().filter(|member| set.remove(member)).count();
+    writer.update_as("srem", key, remove).map(integer)
 }
 
 fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
@@ -86,6 +91,9 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
         writer.budget.charge(Step::RemoveFromSet, count)?;
         let positions = writer.random.distinct(count, set.len());
         popped = writer.budget.values(positions.into_iter().map(|position| set.nth(position)))?;
+    }
+    if let Some(id) = writer.entry.pop_id.filter(|_| writer.entry.version >= since::HELD_SET_POPS) {
+        writer.hold(id, key, popped.iter().map(|member| (PopOrigin::Member, member)));
     }
     writer.update_as("spop", key, |set: &mut Set| {
         let is_removed = |it: &&Reply| matches!(it, Reply::Value(it) if set.remove(it));

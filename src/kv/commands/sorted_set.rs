@@ -29,7 +29,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write SortedSet Fast] [At(0): ReadAndWrite] Arguments,
         "adds to the member's score and returns the result";
     "ZREM" "key member [member ...]", at_least(2), Shrink(remove),
-        [Write SortedSet Fast] [At(0): Write] Arguments,
+        [Write SortedSet Fast] [At(0): Write] Arguments + RemovesNamed,
         "removes the members and returns how many existed";
     "ZCARD" "key", exactly(1), Read(length::<SortedSet>),
         [Read SortedSet Fast] [At(0): ReadOrWrite] Arguments,
@@ -89,7 +89,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "returns the number of members in a range of names";
     "ZREMRANGEBYRANK" "key start stop", exactly(3),
         Shrink(|it, words| remove_range(it, words, By::Rank)),
-        [Write SortedSet Slow] [At(0): Write] Linear,
+        [Write SortedSet Slow] [At(0): Write] Linear + RemovesRanks,
         "removes the members in a range of ranks and returns their number";
     "ZREMRANGEBYSCORE" "key min max", exactly(3),
         Shrink(|it, words| remove_range(it, words, By::Score)),
@@ -237,6 +237,8 @@ fn stored_score(score: f64) -> f64 {
 
 fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, members) = (arguments.word()?, arguments.rest());
+    let is_scored = |origin| matches!(origin, PopOrigin::Score(_));
+    writer.discard_held_members::<SortedSet>(key, members, is_scored)?;
     let remove = |set: &mut SortedSet| members.iter().filter_map(|it| set.remove(it)).count();
     writer.update_as("zrem", key, remove).map(integer)
 }
@@ -394,15 +396,20 @@ const FILTER_VISITS: usize = 5;
 fn remove_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, by: By) -> Executed {
     let key = arguments.word()?;
     let interval = Interval::parse(by, arguments.word()?, arguments.word()?)?;
-    let Some(set) = writer.get::<SortedSet>(key)? else { return Ok(integer(0)) };
-    let ranks = interval.ranks(set, false);
-    if ranks.len() == set.len() {
-        writer.notify(Class::SortedSet, arguments.command(), key);
-        writer.delete(key);
-    } else {
+    let set = writer.get::<SortedSet>(key)?;
+    let (ranks, len) = set.map_or((0..0, 0), |set| (interval.ranks(set, false), set.len()));
+    if ranks.len() < len {
         let each = ranks.len().saturating_mul(writer.budget.visits_of(Step::RemoveFromSortedSet));
-        writer.budget.visit_to_remove(ranks.len() + each.min(set.len() * FILTER_VISITS))?;
+        writer.budget.visit_to_remove(ranks.len() + each.min(len * FILTER_VISITS))?;
+    }
+    writer.discard_held(key, None, |origin, member| {
+        matches!(origin, PopOrigin::Score(it) if interval.contains(member, f64::from_le_bytes(it)))
+    })?;
+    if ranks.len() < len {
         remove_ranks(writer, arguments.command(), key, &ranks)?;
+    } else if len > 0 {
+        writer.notify(Class::SortedSet, arguments.command(), key);
+        writer.empty(key);
     }
     Ok(integer(ranks.len()))
 }

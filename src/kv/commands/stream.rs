@@ -18,6 +18,7 @@ mod pending;
 mod read;
 pub(super) mod words;
 
+pub(super) use entries::kept_by_trim;
 pub(super) use lag::undelivered;
 pub(in crate::kv) use read::StreamRead;
 
@@ -29,7 +30,8 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     // Trimming is not charged: it removes only blocks that earlier calls have paid for.
     "XADD" "key [NOMKSTREAM] [MAXLEN|MINID] [=|~] [threshold] [LIMIT n] id field value \
         [field value ...]", at_least(4), Grow(entries::add),
-        [Write Stream Fast] [At(0): Write] Arguments + CreatesStream + AddsEntry + WritesAtEnd,
+        [Write Stream Fast] [At(0): Write] Arguments + CreatesStream + AddsEntry + WritesAtEnd
+        + TrimsStream,
         "appends an entry and returns its id; the id * is chosen from the time";
     "XLEN" "key", exactly(1), Read(length::<Stream>),
         [Read Stream Fast] [At(0): ReadOrWrite] Arguments,
@@ -43,10 +45,10 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Read Stream Slow] [At(0): Read],
         "like XRANGE, but newest first";
     "XDEL" "key id [id ...]", at_least(2), Shrink(entries::delete),
-        [Write Stream Fast] [At(0): Write] Arguments + DeletesEntries,
+        [Write Stream Fast] [At(0): Write] Arguments + DeletesEntries + RemovesNamed,
         "deletes the entries and returns how many existed";
     "XTRIM" "key MAXLEN|MINID [=|~] threshold [LIMIT n]", at_least(3), Shrink(entries::trim),
-        [Write Stream Slow] [At(0): Write] Linear + WritesAtEnd,
+        [Write Stream Slow] [At(0): Write] Linear + WritesAtEnd + TrimsStream,
         "deletes the oldest entries and returns how many; with ~ only whole blocks";
     "XSETID" "key id [ENTRIESADDED n] [MAXDELETEDID id]", at_least(2), Grow(entries::set_id),
         [Write Stream Fast] [At(0): Write] Arguments,
@@ -60,7 +62,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "XREADGROUP" "GROUP group consumer [COUNT n] [BLOCK milliseconds] [NOACK] STREAMS key \
         [key ...] id [id ...]", at_least(6), Shrink(read::read_group),
         [Write Stream Slow Blocking] [Found(|words| read::keys(words, true)): ReadAndWrite]
-        + MovesData + TakesJob + HasKeysInOptions + WritesAtEnd,
+        + MovesData + HasKeysInOptions + WritesAtEnd,
         "delivers new entries for the id >, otherwise the consumer's pending entries";
     "XGROUP" "CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER|HELP [key group] [argument ...]",
         at_least(1), Grow(groups::manage),
@@ -82,11 +84,11 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "XCLAIM" "key group consumer min-idle-time id [id ...] [IDLE milliseconds] \
         [TIME milliseconds] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id]", at_least(5),
         Shrink(pending::claim),
-        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData + TakesJob,
+        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData,
         "gives the consumer those of the pending entries that are idle long enough";
     "XAUTOCLAIM" "key group consumer min-idle-time first [COUNT n] [JUSTID]", at_least(5),
         Shrink(pending::claim_from),
-        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData + TakesJob,
+        [Write Stream Fast] [At(0): ReadAndWrite] + MovesData,
         "like XCLAIM from an id on; returns the next id, the entries and deleted ids";
     "XINFO" "STREAM|GROUPS|CONSUMERS|HELP [key] [argument ...]", at_least(1), Read(info::describe),
         [Read Stream Slow] [At(1): Read],

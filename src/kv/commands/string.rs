@@ -449,6 +449,7 @@ impl Store {
             Lifetime::Until(deadline) => self.put_copy(entry, key, value, Some(deadline)),
             Lifetime::Expired => {
                 let is_new = self.find(&key).is_none();
+                self.discard_held(entry, &key);
                 // Copy the key, so that the reported change does not keep the whole entry alive.
                 self.remove(entry, &Bytes::from(&key[..]));
                 if is_new {

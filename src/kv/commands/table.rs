@@ -90,11 +90,6 @@ pub(crate) fn find(name: &[u8]) -> Option<usize> {
     candidates(name).find(|(_, spec)| is_named(spec) && is_sent(spec)).map(|(row, _)| row)
 }
 
-/// Whether a client's command of this name, in any case, takes a job or a lock.
-pub(crate) fn takes_job_or_lock(name: &[u8]) -> bool {
-    find(name).is_some_and(|row| TABLE[row].spec.takes_job_or_lock())
-}
-
 /// The row of the call that the log holds under this name.
 fn find_call(name: &[u8]) -> Option<usize> {
     let mut calls = candidates(name).filter(|(_, it)| it.is_call && !it.has(Flag::IsLocalRead));

@@ -131,7 +131,7 @@ pub struct PopHold {
 /// Extra fields that the accepting server puts in a write's log entry, from cluster version 7 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Annotations {
-    /// Present if the write [pops](Proposal::pops) elements and `redeliver_pops` is on.
+    /// Present if the write [pops](Proposal::pops) elements, unless `redeliver_pops` is false.
     pub(crate) hold: Option<PopHold>,
     /// Present if the write [drains](Proposal::drains) the store. Such a write is accepted even
     /// when the store is full.
@@ -182,22 +182,9 @@ impl Proposal {
 }
 
 impl Statement {
-    /// Whether it pops elements from a list or a sorted set.
+    /// Whether it pops elements from a list, a set or a sorted set.
     pub(crate) fn pops(&self) -> bool {
         matches!(&self.action, Action::Call(call) if call.spec().has(Flag::Pops))
-    }
-
-    /// Whether the statement takes a job or a lock. If its reply were lost, the client would hold
-    /// something without knowing it, and other clients would wait.
-    pub(crate) fn takes_job_or_lock(&self) -> bool {
-        use Condition::IfAbsent;
-        match &self.action {
-            Action::Call(call) => call.spec().takes_job_or_lock(),
-            Action::Command(Command::Set {
-                condition: IfAbsent, expiry: Expiry::Set(_), ..
-            }) => true,
-            _ => false,
-        }
     }
 
     /// An action in database 0.

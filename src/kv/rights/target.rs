@@ -56,7 +56,7 @@ pub(crate) fn query_target(query: &Query) -> Target<'_> {
 
 impl Action {
     /// The keys that it names. A script may use any key, and counts as naming none.
-    pub(in crate::kv) fn keys(&self) -> Vec<&Bytes> {
+    pub(crate) fn keys(&self) -> Vec<&Bytes> {
         match self {
             Action::Command(command) => match command_target(command) {
                 Target::Keys(keys) => keys.iter().collect(),

@@ -12,7 +12,7 @@ use crate::kv::store::leases::LeasePart;
 use crate::kv::store::{
     HeldPop, Host, PopId, PopOrigin, Reserve, ScriptStatus, StoredDeadline, Subscription,
 };
-use crate::kv::users::{History, User};
+use crate::kv::users::{History, PeerSecret, User};
 
 /// The newest encoding, including the hash function. A state is encoded in the encoding with the
 /// number of its cluster version, so every member can read it.
@@ -134,6 +134,7 @@ pub(in crate::kv) enum Record<'a> {
     /// In place of `Budgets`, if a member has limits.
     Limits(MemberLimits),
     Leases(LeasePart),
+    PeerSecret(PeerSecret),
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

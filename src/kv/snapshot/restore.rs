@@ -259,6 +259,11 @@ impl Restore {
                 self.users = Some(Users::start_loading(was_ever_protected));
                 self.begin(Stage::Roster, Stage::Users)
             }
+            Record::PeerSecret(secret) => {
+                self.advance(Stage::Users)?;
+                self.users.as_mut().ok_or("a record is out of order")?.set_peer_secret(secret);
+                ensure(self.cluster.version() >= since::PEER_SECRET, "a record is too new")
+            }
             Record::User { name: ByteSlice(name), user } => {
                 self.advance(Stage::Users)?;
                 let users = self.users.as_mut().ok_or("a record is out of order")?;

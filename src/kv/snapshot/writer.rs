@@ -182,6 +182,7 @@ fn user_records(users: &Users) -> impl Iterator<Item = Record<'_>> {
     });
     let history = (!users.history().is_empty()).then(|| users.history().clone());
     iter::once(Record::Users { was_ever_protected: users.was_ever_protected() })
+        .chain(users.peer_secret().copied().map(Record::PeerSecret))
         .chain(each)
         .chain(history.map(Record::UsersHistory))
 }

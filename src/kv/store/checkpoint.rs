@@ -7,7 +7,7 @@
 use super::leases::{LeasedKeys, Leases};
 use super::table::{Large, NewValue, RowHeader};
 use super::tombstones::Tombstones;
-use super::{Databases, Store};
+use super::{Databases, HeldPops, Store};
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 
@@ -17,8 +17,8 @@ const SAVED_KEYS_MAX: usize = 32;
 /// The state before some writes. Each write must be announced before it happens.
 #[derive(Default)]
 pub(in crate::kv) struct Checkpoint {
-    /// The database of the saved keys, and its tombstones.
-    database: Option<(Database, Tombstones)>,
+    /// The database of the saved keys, with its tombstones and its held pops.
+    database: Option<(Database, Tombstones, HeldPops)>,
     /// The leases, if there are any, and the keys under them in that database.
     leases: Option<Box<(Leases, LeasedKeys)>>,
     /// Each with its row, if it had one.
@@ -28,19 +28,21 @@ pub(in crate::kv) struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Announces a write to this key, its deadline, its lease or its tombstone.
+    /// Announces a write to this key, its deadline, its lease, its tombstone or its held pops.
     pub(in crate::kv) fn save_key(&mut self, all: &Databases, database: Database, key: &Bytes) {
         if self.clone.is_some() {
             return;
         }
         // The first write to a database creates its store.
-        let is_other = self.database.as_ref().is_some_and(|(saved, _)| *saved != database);
+        let is_other = self.database.as_ref().is_some_and(|(saved, ..)| *saved != database);
         if is_other || !all.is_used(database) || self.keys.len() == SAVED_KEYS_MAX {
             return self.save_all(all);
         }
         if self.keys.iter().all(|(saved, _)| saved != key) {
             let store = all.get(database);
-            self.database.get_or_insert_with(|| (database, store.tombstones.clone()));
+            self.database.get_or_insert_with(|| {
+                (database, store.tombstones.clone(), store.held_pops.clone())
+            });
             if self.keys.is_empty() && all.leases.is_used() {
                 self.leases = Some(Box::new((all.leases.clone(), store.leased.clone())));
             }
@@ -58,9 +60,9 @@ impl Checkpoint {
         if let Some(clone) = self.clone {
             all.roll_back(clone);
         }
-        if let Some((database, tombstones)) = self.database {
+        if let Some((database, tombstones, held_pops)) = self.database {
             let store = all.get_mut(database);
-            store.tombstones = tombstones;
+            (store.tombstones, store.held_pops) = (tombstones, held_pops);
             self.keys.into_iter().for_each(|(key, row)| store.restore_row(&key, row));
             if let Some((leases, leased)) = self.leases.map(|saved| *saved) {
                 store.leased = leased;

@@ -86,6 +86,7 @@ impl Store {
         let old = self.table.get(row);
         let (key, version) = (old.key.to_bytes(), old.found.version);
         self.unlink(row);
+        self.discard_held(entry, &key);
         self.record_tombstone(entry, key.clone(), version);
         entry.notify(Class::Expired, "expired", &key);
         entry.record_change(key, None);

@@ -176,6 +176,18 @@ impl Store {
         collection: Collection,
         deadline: Option<StoredDeadline>,
     ) {
+        self.discard_held(entry, key);
+        self.create_collection(entry, key, collection, deadline);
+    }
+
+    /// Like `put_collection`, for a write that adds to an absent key, and so overwrites nothing.
+    pub(super) fn create_collection(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        key: &Bytes,
+        collection: Collection,
+        deadline: Option<StoredDeadline>,
+    ) {
         let value = NewValue::Large(Large::Collection(collection));
         let row = self.write(entry, self.table.row_of(key), key, value, deadline);
         entry.record_value(key.clone(), self.table.get(row).found.value);
@@ -300,6 +312,10 @@ impl Store {
         deadline: Option<StoredDeadline>,
     ) -> RowNumber {
         let header = RowHeader::of(key, &value, entry.index, deadline);
+        // Without a row, a new collection may continue one that pops have emptied.
+        if row.is_some() || !matches!(value, NewValue::Large(Large::Collection(_))) {
+            self.discard_held(entry, key);
+        }
         if let Some(row) = row {
             if !self.leased.is_empty() {
                 self.leased.detach(key);

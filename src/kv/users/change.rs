@@ -30,6 +30,28 @@ pub enum UserChange {
     /// Makes `default` a user with all rights and only this password → `Done`, or `Nothing` if a
     /// recent reset had the same salt. A server that crashes may submit its reset twice.
     ResetDefault(PasswordHash),
+    /// Gives the cluster its [`PeerSecret`] → `Done`, or `Nothing` if it has one.
+    PeerSecret(Secret),
+    /// Every member has stored that secret → `Done`, or `Nothing` if there is none.
+    DemandPeerSecret,
+}
+
+/// What the servers prove to each other, from cluster version 9. It never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct PeerSecret {
+    pub(crate) secret: Secret,
+    /// While authentication is on, a peer without TLS is refused unless it gives a proof.
+    pub(crate) is_demanded: bool,
+}
+
+/// Random bytes, which no log line shows.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Secret(pub [u8; 32]);
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_tuple("Secret").finish_non_exhaustive()
+    }
 }
 
 impl UserChange {

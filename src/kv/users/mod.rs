@@ -26,7 +26,9 @@ mod revocation;
 mod table;
 mod user;
 
-pub use change::{CommandRule, Commands, KeyPattern, PasswordHash, Rule, UserChange};
+pub use change::{
+    CommandRule, Commands, KeyPattern, PasswordHash, PeerSecret, Rule, Secret, UserChange,
+};
 pub use error::UsersError;
 pub(in crate::kv) use history::History;
 pub use table::{DEFAULT_USER, Users};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::revocation::keeps_rights;
-use super::{History, Rule, User, UserChange, UsersError};
+use super::{History, PeerSecret, Rule, User, UserChange, UsersError};
 use crate::config::limits::{
     USER_CHANGE_RULES_MAX, USER_NAME_BYTES_MAX, USERS_BYTES_MAX, USERS_MAX,
 };
@@ -29,6 +29,7 @@ struct UserTable {
     bytes: usize,
     was_ever_protected: bool,
     history: History,
+    peer_secret: Option<PeerSecret>,
     by_name: BTreeMap<Bytes, Arc<User>>,
     by_revision: BTreeMap<u64, Arc<User>>,
 }
@@ -70,6 +71,19 @@ impl Users {
     /// Whether authentication is on or has been. If so, [`UserChange::FirstPassword`] does nothing.
     pub fn was_ever_protected(&self) -> bool {
         self.0.was_ever_protected
+    }
+
+    pub(crate) fn peer_secret(&self) -> Option<&PeerSecret> {
+        self.0.peer_secret.as_ref()
+    }
+
+    /// Whether more than the peer secret differs.
+    pub(crate) fn differ_for_clients(&self, other: &Users) -> bool {
+        UserTable { peer_secret: other.0.peer_secret, ..UserTable::clone(&self.0) } != *other.0
+    }
+
+    pub(in crate::kv) fn set_peer_secret(&mut self, secret: PeerSecret) {
+        Arc::make_mut(&mut self.0).peer_secret = Some(secret);
     }
 
     /// Whether a request that was authorized under this revision is still authorized.
@@ -141,6 +155,14 @@ impl Users {
                 self.set(index, DEFAULT_USER.into(), all_rights(Rule::AddPassword(hash)).into())?;
                 Arc::make_mut(&mut self.0).history.record_reset(&hash);
             }
+            UserChange::PeerSecret(_) if self.0.peer_secret.is_some() => return Ok(0),
+            UserChange::PeerSecret(secret) => {
+                self.set_peer_secret(PeerSecret { secret, is_demanded: false });
+            }
+            UserChange::DemandPeerSecret => match self.0.peer_secret {
+                Some(it) => self.set_peer_secret(PeerSecret { is_demanded: true, ..it }),
+                None => return Ok(0),
+            },
         }
         Ok(1)
     }
@@ -209,7 +231,11 @@ impl Users {
 
     pub(in crate::kv) fn hash(&self) -> u64 {
         let digest = Digest::of(Kind::Table).number(self.0.by_name.len() as u64);
-        let digest = self.0.history.add_to(digest);
+        let mut digest = self.0.history.add_to(digest);
+        if let Some(PeerSecret { secret, is_demanded }) = self.0.peer_secret {
+            // State hashes are public, so they cover only a part of the secret.
+            digest = digest.bytes(&secret.0[..8]).number(is_demanded.into());
+        }
         digest.number(self.0.sum.value()).number(u64::from(self.0.was_ever_protected)).value()
     }
 

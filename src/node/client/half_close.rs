@@ -37,7 +37,7 @@ impl Client {
     /// Finds out whether the client is gone, for a driver that is not reading.
     pub fn check_presence(&self) {
         // Input that came before a reset must be read first, as in Redis. It may be the receipt for
-        // a pop, or a write that only looks like a lock.
+        // a pop, or a write.
         if self.with_connection(|it| it.outlives_input()) {
             let _probing = self.probing.lock();
             self.check_socket();

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use crate::kv::reply::Reply;
 use crate::kv::request::Proposal;
 use crate::node::context::Node;
+use crate::node::ext::redelivery::settler;
 use crate::node::snapshots::files::NoSnapshot;
 use crate::server::Server;
 use crate::server::gateway::Answer;
@@ -22,7 +23,7 @@ pub fn save(node: &Node, waits: bool) -> Reply {
             return Reply::busy("the snapshot is damaged, and a new one needs a working majority");
         }
     }
-    let applied = applied();
+    let applied = if waits { settler::wait_until_settled(node, applied()) } else { applied() };
     let request = || node.server.update(Server::request_snapshot);
     if saved >= applied {
         // There is nothing to write, but scripts wait for LASTSAVE to change.

@@ -5,12 +5,14 @@
 //! a server only logs errors about, since a missing mount must not take it down.
 
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::path::Path;
 
 use super::inputs::{self, Inputs};
 use super::{host_names, listen, options};
 use crate::config::{ConfigError, Origin, ServerConfig, small_file};
 use crate::kv::StateMachine;
+use crate::kv::users::Users;
 use crate::node::error::ServeError;
 use crate::node::ext::membership::bootstrap::WhenEmpty;
 use crate::node::ext::{rollback, tls};
@@ -35,14 +37,15 @@ pub(crate) struct Findings {
 
 /// Checks what a start with these settings would read and bind.
 pub(crate) fn check(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Findings, ServeError> {
-    let Inputs { tls, password, mut warnings } = Inputs::load(config, when_empty)?;
+    let Inputs { tls, password, mut warnings, .. } = Inputs::load(config, when_empty)?;
     let expiry = tls.as_deref().and_then(tls::expiry_problem);
     warnings.extend(expiry.map(|problem| problem.to_string()));
     let excess = memory::available::plan(config).warning();
     warnings.extend(excess.map(|(what, advice)| format!("{what}; {advice}")));
     let is_for_this_host = is_for_this_host(config, when_empty);
+    let mut ports = Vec::new();
     if is_for_this_host {
-        warnings.extend(check_host(config, when_empty)?);
+        warnings.extend(check_host(config, when_empty, &mut ports)?);
     } else {
         warnings.push(format!(
             "{} does not exist, so this may not be the server's host: its addresses and \
@@ -50,8 +53,15 @@ pub(crate) fn check(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Find
             config.data.display()
         ));
     }
+    let stored_users = || (0..READ_ATTEMPTS).find_map(|_| stored_users(config)).unwrap_or_default();
+    if password.is_none()
+        && let Err(refusal) = listen::refuse_if_open(config, &ports)
+        && !stored_users().requires_authentication()
+    {
+        return Err(refusal);
+    }
     if let Some(Err(error)) = password {
-        if !(0..READ_ATTEMPTS).find_map(|_| has_stored_password(config)).unwrap_or(false) {
+        if !stored_users().was_ever_protected() {
             return Err(inputs::unusable_password(error));
         }
         warnings.push(format!(
@@ -81,7 +91,11 @@ fn is_for_this_host(config: &ServerConfig, when_empty: WhenEmpty) -> bool {
 }
 
 /// Checks the data directory and the listen addresses, and returns the warnings.
-fn check_host(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Vec<String>, ServeError> {
+fn check_host(
+    config: &ServerConfig,
+    when_empty: WhenEmpty,
+    ports: &mut Vec<(&'static str, SocketAddr)>,
+) -> Result<Vec<String>, ServeError> {
     let occupancy = directory::check(&config.data, &options::expected(config))?;
     rollback::check_may_start(&config.data)?;
     let mut warnings = directory::warnings(&config.data);
@@ -104,13 +118,13 @@ fn check_host(config: &ServerConfig, when_empty: WhenEmpty) -> Result<Vec<String
     }
     let is_own =
         |error: &BindError| occupancy == Occupancy::Running && matches!(error, BindError::InUse(_));
-    warnings.extend(listen::check(config, is_own)?);
+    warnings.extend(listen::check(config, ports, is_own)?);
     Ok(warnings)
 }
 
-/// Whether recovery would find that authentication has been turned on. `None` if the data cannot
-/// be read. This loads the whole snapshot, so it is only for a server without a usable password.
-fn has_stored_password(config: &ServerConfig) -> Option<bool> {
+/// The users that recovery would find. `None` if the data cannot be read. This loads the whole
+/// snapshot, so it is only for a server without a usable password.
+fn stored_users(config: &ServerConfig) -> Option<Users> {
     let identity = directory::read_identity(&config.data).ok()?;
     let open = |part| RealDisk::open(&config.data.join(part)).ok();
     let found = snapshot::discover(&open(SNAPSHOTS)?, &identity.cluster_id).ok()?;
@@ -121,8 +135,7 @@ fn has_stored_password(config: &ServerConfig) -> Option<bool> {
         Payload::Command(command) => Some((entry.id.index.0, entry.timestamp.0, &command.0[..])),
         _ => None,
     });
-    let is_protected = state.users_after(commands).was_ever_protected();
-    (is_protected || report.is_ok()).then_some(is_protected)
+    Some(state.users_after(commands)).filter(|users| users.was_ever_protected() || report.is_ok())
 }
 
 fn unusable_backup_directory(path: &Path, error: &io::Error) -> ServeError {

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use super::host_names;
 use crate::config::naming;
-use crate::config::{ServerConfig, TlsMode};
+use crate::config::{ConfigError, ServerConfig, TlsMode};
 use crate::node::error::ServeError;
 use crate::transport::bind;
 use crate::transport::listener::{BindError, Listener};
@@ -27,12 +27,13 @@ pub fn bind_optional(kind: &str, configured: Option<&str>) -> Result<Option<List
 }
 
 /// Binds each port for a moment, without listening, and returns the warnings that a start would
-/// log. Errors for which `is_expected` holds are ignored.
+/// log. Adds each port to `bound`. Errors for which `is_expected` holds are ignored.
 pub fn check(
     config: &ServerConfig,
+    bound: &mut Vec<(&'static str, SocketAddr)>,
     is_expected: impl Fn(&BindError) -> bool,
 ) -> Result<Vec<String>, BindError> {
-    let (mut bound, mut warnings) = (Vec::new(), Vec::new());
+    let mut warnings = Vec::new();
     for (kind, configured) in host_names::ports(config) {
         let address = match bind::bind(configured) {
             Ok(socket) => socket.local_addr().ok().and_then(|address| address.as_socket()),
@@ -40,10 +41,10 @@ pub fn check(
             Err(error) => return Err(error),
         };
         let Some(address) = address else { continue };
-        if bound.iter().any(|other| covers(*other, address) || covers(address, *other)) {
+        if bound.iter().any(|(_, other)| covers(*other, address) || covers(address, *other)) {
             return Err(BindError::InUse(configured.clone()));
         }
-        bound.push(address);
+        bound.push((kind, address));
         warnings.extend(loopback_warning(kind, configured, address));
     }
     Ok(warnings)
@@ -54,6 +55,27 @@ pub fn covers(address: SocketAddr, other: SocketAddr) -> bool {
     let is_wildcard = address.ip().is_unspecified() && (address.is_ipv6() || other.is_ipv4());
     address.port() == other.port()
         && (is_wildcard || address.ip().to_canonical() == other.ip().to_canonical())
+}
+
+/// Call it for a server without a password, with the kind and the address of each port. Fails if
+/// one lets in anyone from another host, unless the operator has chosen so.
+pub fn refuse_if_open(
+    config: &ServerConfig,
+    ports: &[(&str, SocketAddr)],
+) -> Result<(), ServeError> {
+    let has_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
+    let open = ports.iter().find(|(kind, address)| {
+        let is_protected =
+            if *kind == "peer" { config.peer_tls() == TlsMode::Required } else { has_certificates };
+        !is_protected && !address.ip().to_canonical().is_loopback()
+    });
+    let Some((kind, address)) = open.filter(|_| !config.auth.no_password) else { return Ok(()) };
+    let problem = format!(
+        "other hosts can reach the {kind} port {address}, and there is no password, so anyone \
+         could read and delete all keys. Either set [auth] password_file, or accept that with \
+         [auth] no_password = true or RAFT_NO_PASSWORD=yes"
+    );
+    Err(ServeError::other("listening", ConfigError::Invalid { file: config.file.clone(), problem }))
 }
 
 /// Warns about each port that other hosts can reach, unless it is protected. Whether clients need
@@ -70,7 +92,7 @@ pub fn warn_if_unprotected(
     let has_console = config.dashboard.enabled && !clients.ip().is_loopback();
     let exposures = [
         ("client", Some(clients), client_exposure(tls, is_authenticated)),
-        ("peer", Some(peers), peer_exposure(config.peer_tls())),
+        ("peer", Some(peers), peer_exposure(config.peer_tls(), needs_password)),
         ("Sentinel", sentinel, sentinel_exposure(tls, is_authenticated)),
         ("HTTP", http, http_exposure(tls, is_authenticated, has_console)),
     ];
@@ -108,11 +130,17 @@ fn sentinel_exposure(tls: TlsMode, is_authenticated: bool) -> Option<&'static st
     }
 }
 
-fn peer_exposure(tls: TlsMode) -> Option<&'static str> {
-    (tls != TlsMode::Required).then_some(
-        "there is no authentication of servers, so whoever connects can read and write everything: \
-         set [tls] peers = \"required\", or use a firewall",
-    )
+fn peer_exposure(tls: TlsMode, has_password: bool) -> Option<&'static str> {
+    (tls != TlsMode::Required).then_some(match has_password {
+        true => {
+            "servers can connect without TLS, which shows all data to the network: set [tls] \
+                 peers = \"required\""
+        }
+        false => {
+            "there is no authentication of servers, so whoever connects can read and write \
+                  everything: set [tls] peers = \"required\", or use a firewall"
+        }
+    })
 }
 
 fn http_exposure(tls: TlsMode, is_authenticated: bool, has_console: bool) -> Option<&'static str> {
@@ -177,11 +205,11 @@ mod tests {
     #[test]
     fn only_a_port_that_requires_tls_and_authentication_causes_no_warning() {
         assert_eq!(client_exposure(TlsMode::Required, true), None);
-        assert_eq!(peer_exposure(TlsMode::Required), None);
+        assert_eq!(peer_exposure(TlsMode::Required, false), None);
         let names = |warning: Option<&str>, words| warning.is_some_and(|it| it.contains(words));
         assert!(names(client_exposure(TlsMode::Required, false), "no authentication"));
         assert!(names(client_exposure(TlsMode::Optional, true), "without TLS"));
-        assert!(names(peer_exposure(TlsMode::Optional), "no authentication of servers"));
+        assert!(names(peer_exposure(TlsMode::Optional, false), "no authentication of servers"));
         assert_eq!(http_exposure(TlsMode::Required, true, true), None);
         assert!(names(http_exposure(TlsMode::Required, false, true), "console"));
         assert!(names(http_exposure(TlsMode::Off, false, false), "the status and the metrics"));

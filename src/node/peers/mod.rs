@@ -27,7 +27,7 @@ use crate::transport::dial::Dialler;
 use crate::transport::handshake::{
     ClusterVersions, Identity, Introduction, PeerHistory, Run, Standing, Verdict,
 };
-use crate::transport::secure::PeerTls;
+use crate::transport::secure::{PeerSecurity, PeerTls};
 use crate::transport::tls::TlsCredentials;
 
 pub struct Peers {
@@ -48,7 +48,7 @@ pub struct Peers {
     pub founding: Founding,
     /// The last cluster that has dialled this server and differs from its own only by a restore.
     pub rival_cluster: Mutex<Option<(String, Instant)>>,
-    tls: Option<PeerTls>,
+    security: PeerSecurity,
 }
 
 impl Peers {
@@ -59,7 +59,7 @@ impl Peers {
         known: KnownPeers,
         founding: FoundingFacts,
         server: &Arc<SharedServer>,
-        tls: Option<&Arc<TlsCredentials>>,
+        security: PeerSecurity,
     ) -> Arc<Peers> {
         let cache = Cache::load(config).unwrap_or_else(|error| {
             log::warn!("ignoring the address cache in {}: {error}", config.data.display());
@@ -80,18 +80,17 @@ impl Peers {
             known: Mutex::new(known),
             founding: Founding::new(founding, Arc::clone(server)),
             rival_cluster: Mutex::default(),
-            tls: peer_tls(config, tls),
+            security,
         })
     }
 
-    /// How connections with peers are secured; `None` if they are all plain.
-    pub fn tls(&self) -> Option<&PeerTls> {
-        self.tls.as_ref()
+    pub fn security(&self) -> &PeerSecurity {
+        &self.security
     }
 
     /// Makes connections to `peer`, with this timeout for each attempt.
     pub fn dialler(&self, peer: ServerId, timeout: Duration) -> Dialler<'_> {
-        Dialler { ours: &self.identity, peer, timeout, tls: self.tls() }
+        Dialler { ours: &self.identity, peer, timeout, security: &self.security }
     }
 
     /// The addresses in force for a server, unless it is unknown or has been replaced. This

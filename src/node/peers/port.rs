@@ -22,7 +22,7 @@ use crate::raft::ConnectionId;
 use crate::transport::handshake::inquiry::Origin;
 use crate::transport::handshake::{HandshakeError, Refusal};
 use crate::transport::listener::{Accepted, Inbound, Listener, Opening};
-use crate::transport::secure::{PeerTls, TlsFailure, is_closed};
+use crate::transport::secure::{PeerSecurity, TlsFailure, is_closed};
 use crate::transport::socket;
 
 /// How often a connection that has been accepted looks for a service.
@@ -42,7 +42,7 @@ pub trait PeerService: Send + Sync {
 
 pub struct PeerPort {
     service: Mutex<Option<Arc<dyn PeerService>>>,
-    tls: Option<PeerTls>,
+    security: PeerSecurity,
     handshakes: PendingHandshakes,
     failures: LogSampler,
 }
@@ -51,12 +51,12 @@ impl PeerPort {
     /// Starts the thread `peer-accept`, which allows `handshakes_max` handshakes at a time.
     pub fn start(
         listener: Listener,
-        tls: Option<PeerTls>,
+        security: PeerSecurity,
         handshakes_max: usize,
     ) -> Result<Arc<PeerPort>, ServeError> {
         let (service, failures) = Default::default();
         let handshakes = PendingHandshakes::new(handshakes_max);
-        let port = Arc::new(PeerPort { service, tls, handshakes, failures });
+        let port = Arc::new(PeerPort { service, security, handshakes, failures });
         let acceptor = Arc::clone(&port);
         spawn("peer-accept", move || acceptor.run(listener)).map(|()| port)
     }
@@ -112,7 +112,9 @@ impl PeerPort {
         socket: Arc<TcpStream>,
         from: SocketAddr,
     ) -> Option<Inbound> {
-        let result = Opening::receive(Arc::clone(&socket), self.tls.as_ref()).and_then(|opening| {
+        let PeerSecurity { tls, keys } = &self.security;
+        let result = Opening::receive(Arc::clone(&socket), tls.as_ref()).and_then(|opening| {
+            let opening = opening.check_proof(keys)?;
             let origin = match opening.is_encrypted() {
                 true => Origin::Certified,
                 false if socket::is_local(&socket, from) => Origin::ThisHost,
@@ -131,7 +133,11 @@ impl PeerPort {
                     "a connection to the peer port failed from={from} times={times}: {error}"
                 );
             }
-            if TlsFailure::of(error).is_some() {
+            let is_unproved = matches!(
+                error,
+                HandshakeError::NeedsProof | HandshakeError::Refused(Refusal::Secret)
+            );
+            if is_unproved || TlsFailure::of(error).is_some() {
                 socket::linger(&socket, Duration::from_millis(REFUSAL_LINGER_MS_MAX));
             }
         }
@@ -143,6 +149,7 @@ impl PeerPort {
 /// admission spreads.
 fn level(error: &HandshakeError, times: u64) -> Level {
     match error {
+        HandshakeError::NeedsProof => Level::Debug,
         HandshakeError::Refused(Refusal::Unknown { .. }) => level_if_persistent(times),
         HandshakeError::Refused(Refusal::Server { expected, found })
             if expected < found && place(expected.0) == place(found.0) =>

@@ -38,6 +38,7 @@ use super::spawner::Spawner;
 use super::start::assemble;
 use super::threads::client_poller::Poller;
 use super::threads::{client_acceptor, client_timer, ticker};
+use crate::config::RedeliverPops;
 use crate::config::ServerConfig;
 use crate::config::memory::MemoryPlan;
 use crate::kv::StateMachine;
@@ -78,12 +79,12 @@ impl SimulatedNode {
     pub fn new(
         loan: Loan<'_>,
         has_joined: bool,
-        redelivers_pops: bool,
+        redeliver_pops: RedeliverPops,
         is_small: bool,
     ) -> SimulatedNode {
         static DEFAULTS: LazyLock<ServerConfig> = LazyLock::new(ServerConfig::by_default);
         let mut config = DEFAULTS.clone();
-        (config.tuning.fast_paths, config.redis.redeliver_pops) = (false, redelivers_pops);
+        (config.tuning.fast_paths, config.redis.redeliver_pops) = (false, redeliver_pops);
         let started = Instant::now();
         clock::SIMULATED.set(Some(Reading { now: started, unix_ms: loan.unix_ms }));
 

@@ -177,10 +177,12 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
 }
 
 /// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`, unless
-/// it is still sending. A subscriber is limited by the size of its backlog instead, and a short
-/// output stays until its memory is needed.
+/// it is still sending. A subscriber is limited by the size of its backlog instead. A short output,
+/// or one with popped elements, stays until its memory is needed.
 pub fn abort_stalled(client: &Client) {
-    if client.with_connection(|it| it.is_subscribed() || it.fits_usual_socket()) {
+    if client
+        .with_connection(|it| it.is_subscribed() || it.fits_usual_socket() || it.waits_for_reader())
+    {
         return client.wake();
     }
     log::warn!("client {} does not read its replies: closing its connection", client.address);

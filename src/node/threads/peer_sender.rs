@@ -104,7 +104,7 @@ impl PeerSender<'_> {
             let is_encrypted = session.is_some();
             link.connection.install(connection.stream, session);
             link.encryption.set_outgoing(Some(is_encrypted));
-            let has_fallen_back = self.peers.tls().is_some() && !is_encrypted;
+            let has_fallen_back = self.peers.security().tls.is_some() && !is_encrypted;
             while !link.is_removed() && self.send_pending(&mut notices) {
                 self.send.wait_timeout(CHECK_INTERVAL);
                 if has_fallen_back && link.encryption.can_upgrade() {
@@ -212,7 +212,7 @@ impl PeerSender<'_> {
                     history.last_address = connection.stream.peer_addr().ok();
                     let (peer, version) = (self.peer, connection.version);
                     let run = connection.peer.incarnation;
-                    let tls = match (&session, self.peers.tls()) {
+                    let tls = match (&session, self.peers.security().tls.as_ref()) {
                         (Some(_), _) => " tls=yes",
                         (None, Some(_)) => " tls=no",
                         (None, None) => "",

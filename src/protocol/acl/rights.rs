@@ -78,6 +78,13 @@ impl Rights {
         self.may_run("LOG") && self.may_read_all_keys()
     }
 
+    /// Whether the user may download a backup, which has all keys and all password hashes.
+    pub(crate) fn may_back_up(&self) -> bool {
+        let mut parts =
+            CommandId::find(b"BACKUP").into_iter().flat_map(CommandId::with_subcommands);
+        parts.all(|id| self.commands.contains(id))
+    }
+
     /// Whether the user may run MONITOR, which shows the requests of all clients.
     pub(crate) fn may_run_monitor(&self) -> bool {
         self.may_run("MONITOR")

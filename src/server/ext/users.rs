@@ -51,7 +51,11 @@ impl Server {
             Payload::Noop | Payload::Membership(_) => None,
         });
         let users = machine.users_after(commands);
-        RecoveredUsers { is_provisional: users != *machine.users(), users, last: log.last() }
+        RecoveredUsers {
+            is_provisional: users.differ_for_clients(machine.users()),
+            users,
+            last: log.last(),
+        }
     }
 
     /// The index of the last entry after which this server has hashed its state. Every server does

@@ -151,6 +151,18 @@ fn the_limits_are_recorded_only_once_the_version_has_risen_to_8() {
 }
 
 #[test]
+fn the_version_rises_from_8_although_no_record_changes() {
+    let mut cluster = cluster_at(ClusterVersion::V8);
+    (1..=3).for_each(|id| declare(&mut cluster, id, 5000));
+    cluster.run(60);
+    for id in 1..=3 {
+        cluster.server(id).budgets.reported.clear(); // as after a restart
+    }
+    (1..=3).for_each(|id| cluster.upgrade(id, ClusterVersion::V9));
+    cluster.run_until("it rises", |it| it.leader().cluster().version() == ClusterVersion::V9);
+}
+
+#[test]
 fn a_voter_that_has_never_reported_does_not_limit_the_store() {
     let mut cluster = cluster_at(ClusterVersion::V8);
     cluster.stop(3);

@@ -38,6 +38,7 @@ pub(crate) mod stream {
     pub(crate) const DIALOGS: u64 = 41;
     pub(crate) const COMPACTION: u64 = 42;
     pub(crate) const MEMORY: u64 = 43;
+    pub(crate) const REDELIVERY: u64 = 44;
 
     // One stream per feature: add its number.
     pub(crate) const FEATURES: u64 = 1_000;

@@ -187,7 +187,10 @@ impl Model {
                 self.rights.retain(|name, _| !names.contains(name));
                 self.restricted_at.extend(names.into_iter().map(|name| (name, index)));
             }
-            UserChange::FirstPassword(_) | UserChange::ResetDefault(_) => {}
+            UserChange::FirstPassword(_)
+            | UserChange::ResetDefault(_)
+            | UserChange::PeerSecret(_)
+            | UserChange::DemandPeerSecret => {}
         }
     }
 }

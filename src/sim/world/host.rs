@@ -190,7 +190,7 @@ impl World {
             Loan { server: &mut server, machine: &mut state, elapsed: Duration::ZERO, unix_ms };
         let has_joined = self.initial_membership(host).servers().next().is_none();
         let memory = MemoryModel::new(self.plan.seed, seed);
-        let node = SimulatedNode::new(loan, has_joined, self.redelivers_pops(), memory.is_scarce());
+        let node = SimulatedNode::new(loan, has_joined, self.redeliver_pops(), memory.is_scarce());
         self.host_mut(host).process = Some(Process {
             checker: ServerChecker::new(server.raft()),
             noticed: Noticed::at_start(server.raft()),

@@ -1,13 +1,16 @@
-//! The runs with `redeliver_pops`: each server's settler, and what has become of the replies.
+//! The runs that hold pops: each server's settler, and what has become of the replies.
 
 use super::World;
+use super::host::Process;
 use super::links::{Link, Role};
 use super::node::Job;
+use crate::config::RedeliverPops;
+use crate::kv::cluster::since;
 use crate::kv::commands::Settlement;
 use crate::kv::store::Host;
 use crate::node::simulated::SimulatedNode;
 use crate::server::redelivery::HELD_MS_MAX;
-use crate::sim::base::{CheckResult, Feature, HostId, Micros, TICK, ensure};
+use crate::sim::base::{CheckResult, Feature, HostId, Micros, Random, TICK, ensure, stream};
 use crate::sim::check::liveness;
 use crate::sim::nemesis::Outage;
 
@@ -21,13 +24,39 @@ impl World {
         Feature::Redelivery.is_high(self.plan.seed)
     }
 
+    /// The setting of all servers.
+    pub(super) fn redeliver_pops(&self) -> RedeliverPops {
+        let choices = [RedeliverPops::OnFailure, RedeliverPops::InDoubt];
+        let choice = Random::stream(self.plan.seed, stream::REDELIVERY).pick(&choices);
+        Feature::Redelivery.choose(self.plan.seed, choice, RedeliverPops::Never)
+    }
+
     /// One end has closed the link, so its server may doubt that its replies have arrived.
     pub(super) fn note_end_of_link(&mut self, number: u32) {
-        let (link, deliveries) = (&self.links.all[&number], &mut self.waits.deliveries);
-        deliveries.in_doubt.extend(&link.unproven);
+        let link = &self.links.all[&number];
+        let is_receipt = self.redeliver_pops() == RedeliverPops::OnFailure && link.was_closed();
+        let is_certain = is_receipt && self.has_read_everything_in_time(link);
+        let deliveries = &mut self.waits.deliveries;
+        deliveries.in_doubt.extend(link.unproven.iter().filter(|_| !is_certain));
+        // A close can cross a reply.
+        deliveries.received.extend(link.unproven.iter().filter(|_| is_receipt));
         // A server cannot always tell a pipelined request from one that follows a reply.
         let followed = link.awaited.iter().rev().skip(1);
         deliveries.received.extend(followed.filter_map(|it| link.origin_of(&it.purpose)));
+    }
+
+    /// Whether a worker has had all its replies at once, from a server that holds pops by default
+    /// and has no reason to expect a failure.
+    fn has_read_everything_in_time(&self, link: &Link) -> bool {
+        let is_serving = |process: &Process| {
+            process.server.raft().leader().is_some()
+                && process.server.health().is_ok()
+                && link.opened_at_version >= since::DISCARDED_POPS
+        };
+        matches!(link.role, Role::Consumer(_))
+            && link.awaited.is_empty()
+            && !Feature::SlowSockets.is_high(self.plan.seed)
+            && self.hosts[usize::from(link.host)].process.as_ref().is_some_and(is_serving)
     }
 
     /// Call at each tick of `host`.

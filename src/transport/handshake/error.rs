@@ -92,6 +92,12 @@ pub enum Refusal {
          as the others"
     )]
     Founder(ServerId),
+    /// The peer has failed the proof.
+    #[error(
+        "the cluster has a password, and one of the two servers does not know it, or is of another \
+         cluster. A server without data needs the current password in [auth] password_file"
+    )]
+    Secret,
     /// The peer's report contradicts the `PeerHistory`; the text says how.
     #[error("{0}")]
     History(String),
@@ -115,6 +121,9 @@ pub enum HandshakeError {
     /// This server refused the peer. An acceptor has also sent the reason to the dialler.
     #[error("refused: {0}")]
     Refused(Refusal),
+    /// The dialler has been told to try again with a proof.
+    #[error("the peer has not proved the cluster's secret")]
+    NeedsProof,
     /// The peer supports only this older version. Retry with it.
     #[error("the peer uses protocol version {0}")]
     Older(u32),

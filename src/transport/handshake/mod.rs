@@ -10,8 +10,9 @@
 //!   checks the other's report against its [`PeerHistory`] (S20, S45);
 //! - a server that does not support the cluster version could not execute the log.
 //!
-//! The handshake catches mistakes. It is not authentication: on a plain connection, a peer that
-//! lies passes it (S91). Inside TLS, the id that a peer claims must be the one in its certificate.
+//! The handshake catches mistakes. It is not authentication: a peer that lies passes it (S91).
+//! Inside TLS, the id that a peer claims must be the one in its certificate. Without TLS, a cluster
+//! with a password first demands a [`proof`].
 //!
 //! Two servers use the older one's protocol version, if both support it, so a cluster can
 //! be upgraded one server at a time. The dialler starts with its own version. If an older server
@@ -24,6 +25,7 @@ mod identity;
 pub(crate) mod inquiry;
 mod introduction;
 mod message;
+pub(crate) mod proof;
 mod standing;
 pub(super) mod wire;
 

@@ -59,6 +59,7 @@ impl Verdict {
             Refusal::Version { .. }
             | Refusal::Cluster { .. }
             | Refusal::Server { .. }
+            | Refusal::Secret
             | Refusal::Itself(_)
             | Refusal::Twice { .. } => None,
         }

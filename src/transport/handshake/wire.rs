@@ -35,6 +35,8 @@ pub(super) const FAULT_INJECTED: u8 = 6;
 /// Part of an inquiry, instead of a hello, and part of its answer.
 pub(in crate::transport) const INQUIRY: u8 = 7;
 pub(super) const ANSWER: u8 = 8;
+/// Part of the proof that may precede all of these, from cluster version 9 on.
+pub(super) const PROOF: u8 = 9;
 
 pub(in crate::transport) struct Packet {
     pub(super) version: u32,

@@ -32,6 +32,7 @@ use rustls::{ClientConnection, Connection, ServerConnection};
 
 pub(crate) use self::failure::TlsFailure;
 use super::channel::Channel;
+use super::handshake::proof::PeerKeys;
 use super::handshake::{self, HANDSHAKE_TIMEOUT, HandshakeError, wire};
 use crate::config::naming::place;
 use crate::raft::types::ServerId;
@@ -49,6 +50,22 @@ pub struct PeerTls {
     pub(crate) is_required: bool,
     /// The time allowed for a whole TLS handshake.
     pub(crate) timeout: Duration,
+}
+
+/// All that protects this server's connections with its peers.
+#[derive(Clone, Default)]
+pub struct PeerSecurity {
+    /// `None` if they are all plain.
+    pub tls: Option<PeerTls>,
+    /// For the plain ones.
+    pub keys: Arc<PeerKeys>,
+}
+
+impl PeerSecurity {
+    /// A copy whose TLS handshake gets this time.
+    pub(super) fn with_timeout(&self, timeout: Duration) -> PeerSecurity {
+        PeerSecurity { tls: self.tls.clone().map(|tls| PeerTls { timeout, ..tls }), ..self.clone() }
+    }
 }
 
 /// An established TLS connection with a server of this cluster.

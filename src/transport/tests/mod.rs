@@ -24,7 +24,7 @@ fn dial(
     peer: ServerId,
     history: &dyn PeerHistory,
 ) -> Result<Dialled, DialError> {
-    let dialler = Dialler { ours, peer, timeout, tls: None };
+    let dialler = Dialler { ours, peer, timeout, security: &Default::default() };
     dialler.dial(name, last_address, history).map(|(dialled, _)| dialled)
 }
 

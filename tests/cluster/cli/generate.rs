@@ -25,14 +25,22 @@ fn config_map(manifest: &str) -> ClusterConfig {
 }
 
 #[test]
-fn a_cluster_that_other_hosts_reach_without_a_password_gets_a_warning_and_no_console() {
+fn a_cluster_that_other_hosts_reach_without_a_password_needs_a_decision_and_gets_no_console() {
     let with_warning = |arguments: &[&str]| {
-        let (code, stdout, stderr) = run(raft_server(&["generate"]).args(arguments));
-        assert!(code == Some(0) && stderr.contains("warning: without --secure"), "{stderr}");
+        let (code, stdout, stderr) =
+            run(raft_server(&["generate"]).args(arguments).arg("--no-password"));
+        assert!(code == Some(0) && stderr.contains("warning: with --no-password"), "{stderr}");
         stdout
     };
     for hosts in ["db1,db2", "127.0.0.1,10.0.0.2", "fd00::1"] {
-        assert!(!parse(&with_warning(&["config", "--hosts", hosts])).dashboard.enabled);
+        let (code, stdout, stderr) =
+            run(&mut raft_server(&["generate", "config", "--hosts", hosts]));
+        assert!(
+            code == Some(2) && stdout.is_empty() && stderr.contains("--no-password"),
+            "{stderr}"
+        );
+        let open = parse(&with_warning(&["config", "--hosts", hosts]));
+        assert!(open.auth.no_password && !open.dashboard.enabled);
         assert!(parse(&generate(&["config", "--hosts", hosts, "--secure"])).dashboard.enabled);
     }
     for arguments in [&["config"][..], &["config", "--hosts", "localhost,127.0.0.1,::1"]] {
@@ -40,6 +48,10 @@ fn a_cluster_that_other_hosts_reach_without_a_password_gets_a_warning_and_no_con
     }
     let (open, secure) = (with_warning(&["kubernetes"]), generate(&["kubernetes", "--secure"]));
     assert!(open.contains("\nkind: NetworkPolicy\n") && !config_map(&open).dashboard.enabled);
+    let (_, undecided, stderr) = run(&mut raft_server(&["generate", "kubernetes"]));
+    assert!(stderr.contains("the pods will refuse to start"), "{stderr}");
+    assert!(config_map(&open).auth.no_password && !config_map(&undecided).auth.no_password);
+    assert!(secure.contains("\n  sessionAffinity: ClientIP\n"));
     assert!(!secure.contains("NetworkPolicy") && config_map(&secure).dashboard.enabled);
 }
 
@@ -144,13 +156,10 @@ fn the_entry_point_of_a_compose_file_writes_the_configuration_unchanged() {
 }
 
 #[test]
-fn files_with_backups_wait_for_a_restore_and_pods_can_be_drained() {
+fn pods_can_be_drained() {
     let manifest = generate(&["kubernetes", "--secure", "--backups"]);
     assert!(!manifest.contains("emptyDir:"), "{manifest}");
     assert!(manifest.contains("mountPath: /tmp\n"), "{manifest}");
-    for text in [manifest, generate(&["config", "--backups", "/mnt/backups"])] {
-        assert!(text.contains("wait_for_restore = true\n"), "{text}");
-    }
 }
 
 #[test]

@@ -103,6 +103,7 @@ fn admin_commands_need_this_host_and_the_dashboard_can_be_turned_off() {
     let cluster = Cluster::prepare_open(1);
     cluster.enable_http();
     cluster.set("teaching", "faults = true");
+    cluster.set("auth", "no_password = true");
     let text = fs::read_to_string(cluster.config()).expect("read cluster.toml");
     let listen = format!("client_listen = \"0.0.0.0:{}\"\n", port(&cluster.address(1)));
     fs::write(cluster.config(), text + &listen).expect("a writable directory");

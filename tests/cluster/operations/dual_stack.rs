@@ -45,6 +45,7 @@ int getaddrinfo(const char *name, const char *port, const struct addrinfo *hints
 fn serve_on_all_addresses(first: &str) -> (Cluster, [String; 3]) {
     let cluster = Cluster::prepare_open(1);
     cluster.enable_http();
+    cluster.set("auth", "no_password = true");
     let addresses = [cluster.address(1), cluster.peer_address(1), cluster.http_address(1)];
     let ports = addresses.map(|it| it.rsplit_once(':').expect("host:port").1.to_owned());
     let mut settings = fs::read_to_string(cluster.config()).expect("read cluster.toml");

@@ -96,7 +96,7 @@ impl StatefulSet {
     fn apply(network: Network, is_secure: bool) -> StatefulSet {
         let manifest = Manifest(run(["generate", "kubernetes", "--backups"]
             .into_iter()
-            .chain(is_secure.then_some("--secure"))));
+            .chain([if is_secure { "--secure" } else { "--no-password" }])));
         let processes = Cluster::prepare_open(3);
         let in_etc = manifest.mount_path("config").strip_prefix("/etc/").expect("a path in /etc");
         let directory = processes.path().join("etc").join(in_etc);

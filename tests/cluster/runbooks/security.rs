@@ -13,7 +13,10 @@ use crate::support::{text, wait_for};
 /// A cluster that is in use, and has neither TLS nor a password yet.
 fn open_site(network: u32) -> Site {
     let site = Site::new(Hosts::new(3, network), "raft-server serve --bootstrap".to_owned());
-    site.run(1, "raft-server generate config --hosts host1,host2,host3 > cluster.toml");
+    site.run(
+        1,
+        "raft-server generate config --no-password --hosts host1,host2,host3 > cluster.toml",
+    );
     site.configure("[cluster]\nid = 'blue'");
     (2..=3).for_each(|host| site.copy("cluster.toml", 1, host));
     site.start_all();

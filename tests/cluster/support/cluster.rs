@@ -93,7 +93,7 @@ impl Cluster {
 
     /// Waits until the running servers have finished forming a cluster. A leader alone does not
     /// show that: it needs only a majority, and raises the cluster version and stores the first
-    /// password after its election.
+    /// password and the servers' secret after its election.
     pub fn wait_until_settled(&self) {
         self.leader();
         for id in self.running() {
@@ -102,6 +102,13 @@ impl Cluster {
             });
         }
         self.wait_for_first_password();
+        if self.running().len() == self.len() {
+            let has_secret =
+                |id| self.log_text(id).contains("every server has the cluster's secret");
+            wait_for("the servers' secret", self.start_timeout(), || {
+                (1..=self.len()).all(has_secret).then_some(())
+            });
+        }
     }
 
     /// The servers that have been started, and are not paused.

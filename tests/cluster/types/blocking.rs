@@ -266,3 +266,26 @@ fn many_waiters_need_no_threads_and_one_push_costs_one_pop() {
     wait_for_blocked(&mut other, WAITERS - 3);
     assert_eq!(other.integer("LASTINDEX"), index + 4);
 }
+
+#[test]
+fn a_waiting_client_gets_what_a_pipeline_adds_and_then_removes() {
+    let cluster = Cluster::start(1);
+    let mut producer = operator(&cluster, 1);
+    let (read, add) = ("XREAD BLOCK 5000 STREAMS k $", "XADD k * state done");
+    for (wait, first, second) in [
+        (read, add, "DEL k"),
+        (read, add, "XTRIM k MAXLEN 0"),
+        (read, add, "XADD k MAXLEN 1 * state other"),
+        ("BRPOP k 5", "LPUSH k done", "LTRIM k 1 0"),
+        ("BRPOP k 5", "LPUSH k done", "FLUSHALL"),
+        ("BRPOP k 5", "LPUSH k done", "RPOP k"),
+        ("BZPOPMIN k 5", "ZADD k 1 done", "ZREM k done"),
+    ] {
+        let mut waiter = open(&cluster, 1, Protocol::Line);
+        waiter.send(&format!("{wait}\n"));
+        wait_for_blocked(&mut producer, 1);
+        producer.send(&format!("{first}\n{second}\nDEL k\n"));
+        (0..3).for_each(|_| assert!(!producer.line().starts_with('-')));
+        assert!(reply(&mut waiter).contains("done"), "{first}, {second}");
+    }
+}

@@ -8,6 +8,7 @@ mod keys;
 mod notifications;
 mod pubsub;
 mod redelivery;
+mod redelivery_by_default;
 mod scripts;
 mod snapshots;
 mod streams;

@@ -1,4 +1,4 @@
-//! `redeliver_pops`: which popped elements return to their keys, and which do not.
+//! `redeliver_pops = true`: which popped elements return to their keys, and which do not.
 
 use std::net::Shutdown;
 use std::sync::atomic::AtomicUsize;
@@ -25,32 +25,32 @@ fn start(count: usize) -> Cluster {
     cluster
 }
 
-fn open(cluster: &Cluster, id: usize) -> Connection {
+pub(super) fn open(cluster: &Cluster, id: usize) -> Connection {
     Connection::open(&cluster.address(id))
 }
 
-fn text(client: &mut Connection, request: &str) -> String {
+pub(super) fn text(client: &mut Connection, request: &str) -> String {
     client.request(request).join(" ")
 }
 
-fn wait_for_reply(cluster: &Cluster, id: usize, request: &str, expected: &str) {
+pub(super) fn wait_for_reply(cluster: &Cluster, id: usize, request: &str, expected: &str) {
     wait_for(&format!("{request} returns {expected}"), REPLY_TIMEOUT, || {
         (text(&mut open(cluster, id), request) == expected).then_some(())
     });
 }
 
 /// Held elements count as data, and this figure is current at every reply.
-fn dataset(client: &mut Connection) -> String {
+pub(super) fn dataset(client: &mut Connection) -> String {
     let fields = client.request("INFO memory");
     fields.into_iter().find(|it| it.contains("used_memory_dataset:")).expect("INFO has the field")
 }
 
-fn wait_for_dataset(client: &mut Connection, expected: &str) {
+pub(super) fn wait_for_dataset(client: &mut Connection, expected: &str) {
     wait_for(expected, REPLY_TIMEOUT, || (dataset(client) == expected).then_some(()));
 }
 
 /// Closes the connection as Jedis does.
-fn reset(client: Connection) {
+pub(super) fn reset(client: Connection) {
     SockRef::from(client.socket()).set_linger(Some(Duration::ZERO)).expect("it is open");
 }
 

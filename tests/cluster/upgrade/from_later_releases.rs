@@ -11,7 +11,7 @@ use crate::support::{BINARY, Load, Release, StopOnDrop, output_within, releases,
 const SCRIPT: &str =
     r#"EVAL "for i = 1, 1000 do redis.call('HINCRBY', KEYS[1], 'n', 1) end return 1" 1 hash"#;
 
-const LATEST_VERSION: u64 = 8;
+const LATEST_VERSION: u64 = 9;
 
 #[test]
 #[ignore = "release: needs the released binaries"]
@@ -68,16 +68,14 @@ fn upgrade_under_load_from(Release { name, cluster_version: old, binary }: Relea
     }
     let output = output_within(mixed.command("serve", 2, Old), TIMEOUT);
     assert_eq!(output.status.code(), Some(4), "{}", text(&output));
-    assert!(text(&output).contains("has directory format 9"), "{}", text(&output));
+    assert!(text(&output).contains("has directory format 10"), "{}", text(&output));
 }
 
 #[test]
 #[ignore = "release: needs the released binaries"]
 fn releases_since_cluster_version_7_accept_a_generated_configuration() {
-    // `--backups` also sets `wait_for_restore`, which releases before 0.1.6 refuse.
     let script = r#"for options in '' '--secure --hosts a,b,c --backups /mnt/backups'; do
-            "$0" generate config $options | grep -v '^wait_for_restore =' |
-                "$1" serve --check-config --config -
+            "$0" generate config $options | "$1" serve --check-config --config -
         done
         "$0" generate kubernetes --secure | sed -n '/cluster.toml: |$/,/^---/s/^    //p' |
             "$1" serve --check-config --config -"#;

@@ -57,6 +57,16 @@ impl<'a> Interval<'a> {
             }
         }
     }
+
+    /// Whether it has a member that is not in the set, and so has no rank.
+    pub(super) fn contains(&self, member: &[u8], score: f64) -> bool {
+        match self {
+            Interval::Ranks(start, stop) => (*start, *stop) == (0, -1),
+            Interval::Between(min, max) => {
+                !min.follows(member, score) && max.follows(member, score)
+            }
+        }
+    }
 }
 
 /// Converts between ranks that count from the lowest score and ranks that count from the highest.
@@ -81,6 +91,16 @@ impl<'a> Cut<'a> {
             [b'(', member @ ..] => Some(Cut::Member { member, is_after: !is_upper }),
             [b'[', member @ ..] => Some(Cut::Member { member, is_after: is_upper }),
             _ => None,
+        }
+    }
+
+    /// Whether the cut comes after this member.
+    fn follows(&self, name: &[u8], its_score: f64) -> bool {
+        match *self {
+            Cut::Start => false,
+            Cut::End => true,
+            Cut::Score { score, is_after } => its_score < score || is_after && its_score == score,
+            Cut::Member { member, is_after } => name < member || is_after && name == member,
         }
     }
 

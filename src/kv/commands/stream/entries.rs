@@ -187,6 +187,19 @@ pub(super) fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
     writer.update_as("xdel", key, delete).map(integer)
 }
 
+/// How many of the present entries the MAXLEN of XTRIM keeps, or that of XADD if it `adds`.
+pub(in crate::kv::commands) fn kept_by_trim(
+    mut arguments: Arguments<'_>,
+    adds: bool,
+) -> Option<usize> {
+    let mut trim = Trim::default();
+    while arguments.keyword("NOMKSTREAM") || trim.take_option(&mut arguments).ok()? {}
+    match trim.keep? {
+        Keep::Newest(count) => Some(count.saturating_sub(adds.into())),
+        Keep::From(_) => None,
+    }
+}
+
 /// XTRIM
 pub(super) fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, mut trim) = (arguments.word()?, Trim::default());

@@ -125,7 +125,11 @@ impl<'entry> Writer<'_, 'entry> {
         } else {
             let mut collection = C::default();
             modify(&mut collection);
-            self.replace(key, collection.into());
+            let created: Collection = collection.into();
+            if !created.is_void() {
+                let (store, entry) = self.select(self.database);
+                store.create_collection(entry, key, created, None);
+            }
         }
         Ok(())
     }
@@ -218,6 +222,12 @@ impl<'entry> Writer<'_, 'entry> {
 
     /// Deletes a key of any type, with the event `del`. Returns whether it existed.
     pub(in crate::kv::commands) fn delete(&mut self, key: &Bytes) -> bool {
+        self.discard_all_held(key);
+        self.empty(key)
+    }
+
+    /// Like `delete`, for a write that happens to remove every element. Held elements stay.
+    pub(in crate::kv::commands) fn empty(&mut self, key: &Bytes) -> bool {
         let exists = self.reader().store.find(key).is_some();
         if exists {
             let (store, entry) = self.select(self.database);

@@ -219,10 +219,6 @@ impl Spec {
         self.flags.contains(flag)
     }
 
-    pub(crate) fn takes_job_or_lock(&self) -> bool {
-        self.has(Flag::Pops) || self.has(Flag::TakesJob) || self.has(Flag::TakesLock)
-    }
-
     pub(crate) fn is_in(&self, category: AclCategory) -> bool {
         self.categories.contains(&category)
     }

@@ -26,6 +26,8 @@ impl fmt::Display for UserChange {
             UserChange::Delete { names } => show(formatter, "ACL DELUSER", names),
             UserChange::FirstPassword(_) => formatter.write_str("(first password of user default)"),
             UserChange::ResetDefault(_) => formatter.write_str("(reset of user default)"),
+            UserChange::PeerSecret(_) => formatter.write_str("(secret of the servers)"),
+            UserChange::DemandPeerSecret => formatter.write_str("(all servers have the secret)"),
         }
     }
 }

@@ -69,9 +69,17 @@ fn a_confirmed_pop_frees_its_memory_and_cannot_return() {
 fn a_return_respects_what_has_happened_to_the_key() {
     for (meanwhile, counts, afterwards) in [
         ("RPUSH q d", ":2 :0", "LRANGE q 0 -1 => [a b d c]"),
-        ("DEL q z", ":2 :0", "LRANGE q 0 -1 => [c] \n ZSCORE z c => Double[3]"),
+        ("DEL q z", ":0 :0", "EXISTS q z => :0"),
+        ("LPOP q 2 \n ZPOPMIN z 2 \n RPUSH q d", ":2 :0", "LRANGE q 0 -1 => [d c]"),
+        ("LREM q 0 c \n ZREM z c", ":0 :0", "LRANGE q 0 -1 => [a b]"),
+        ("LREM q 0 a \n ZREM z a", ":2 :0", "LRANGE q 0 -1 => [b c]"),
+        ("LTRIM q 1 0 \n ZREMRANGEBYRANK z 0 -1", ":0 :0", "EXISTS q z => :0"),
+        ("LTRIM q 2 -1 \n ZREMRANGEBYSCORE z -inf (3", ":2 :0", "ZRANGE z 0 -1 => [c]"),
+        ("ZREMRANGEBYSCORE z 3 3", ":1 :0", "ZRANGE z 0 -1 => [a b]"),
+        ("MOVE z 1", ":2 :0", "ZRANGE z 0 -1 => [c]"),
+        ("ZUNIONSTORE z 1 absent \n PEXPIRE q 0", ":0 :0", "EXISTS q z => :0"),
         ("ZADD z 7 c", ":2 :0", "ZSCORE z c => Double[7]"),
-        ("SET q text", ":1 :1", "GET q => text"),
+        ("SET q text", ":1 :0", "GET q => text"),
         ("FLUSHDB", ":0 :0", "EXISTS q z => :0"),
         ("SWAPDB 0 1", ":2 :0", "EXISTS q z => :0 \n SELECT 1 \n LLEN q => :3"),
     ] {
@@ -84,14 +92,58 @@ fn a_return_respects_what_has_happened_to_the_key() {
 }
 
 #[test]
+fn a_key_that_expires_takes_its_held_elements_with_it() {
+    let mut client = filled();
+    client.pop(1, "LPOP q");
+    client.check("PEXPIRE q 100");
+    client.server.now_ms += 100;
+    client.check("SETTLEPOPS RETURN 1 1 1 => [:0 :0] \n EXISTS q => :0");
+}
+
+#[test]
+fn the_members_of_a_set_return_unless_they_were_removed() {
+    let mut client = Client::new();
+    client.check("SADD s a b");
+    client.pop(1, "SPOP s 2");
+    client.check("SREM s a => :0 \n SETTLEPOPS RETURN 1 1 1 => [:1 :0] \n SPOP s => b");
+}
+
+/// Each would take thousands of steps if it examined all held elements.
+#[test]
+fn removals_beside_many_held_elements_fit_into_one_entry() {
+    let mut client = Client::new();
+    let members: String = (0..20_000).map(|it| format!(" {it} m{it}")).collect();
+    client.check(&format!("ZADD z{members}"));
+    client.pop(1, "ZPOPMIN z 19000");
+    (2..=1001).for_each(|number| _ = client.pop(number, "ZPOPMIN z"));
+    let removals = (11_000..20_000).map(|it| client.statement_of(&format!("ZREM z m{it}")));
+    let transaction = Proposal::Transaction { watches: vec![], statements: removals.collect() };
+    assert_eq!(client.hold(1002, &[], transaction), format!("[:0{}]", " :0".repeat(8999)));
+    client.check("SETTLEPOPS RETURN 1 1 2 1 1 1001 => [:0 :0]");
+    client.check("DEL z \n SETTLEPOPS RETURN 1 1 1 => [:0 :0]");
+}
+
+#[test]
+fn a_script_that_is_undone_discards_nothing() {
+    let mut client = filled();
+    client.pop(1, "LPOP q");
+    let text = "redis.call('DEL', 'q') while true do end";
+    let call = ScriptCall::of_text(text.into(), vec![], vec![]);
+    let action = Action::Script(ScriptAction::Run(Box::new(call)));
+    client.hold(2, &[], Proposal::Single(Statement::in_first(action)));
+    client.check("SETTLEPOPS RETURN 1 1 1 => [:1 :0]");
+    client.check(UNCHANGED);
+}
+
+#[test]
 fn a_key_that_a_return_creates_has_its_former_deadline() {
     let mut client = filled();
     client.check("PEXPIRE q 100");
     client.pop(1, "LPOP q 3");
     client.check("SETTLEPOPS RETURN 1 1 1 => [:3 :0] \n PTTL q => :99");
-    client.pop(2, "LPOP q");
+    client.pop(2, "LPOP q 3");
     client.server.now_ms += 100;
-    client.check("SETTLEPOPS RETURN 1 1 2 => [:0 :1] \n EXISTS q => :0");
+    client.check("SETTLEPOPS RETURN 1 1 2 => [:0 :3] \n EXISTS q => :0");
 }
 
 #[test]

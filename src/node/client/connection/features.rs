@@ -11,9 +11,10 @@ use std::sync::Arc;
 
 use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Annotations, PopHold, Proposal, Statement, StoreLimit};
+use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
 use crate::node::client::reply_queue::ReplyQueue;
 use crate::node::client::{Connection, RuntimeSettings};
+use crate::node::ext::blocking::pipelines::Pushes;
 use crate::node::ext::feed::connection::Feed;
 use crate::node::ext::monitor::connection::Monitoring;
 use crate::node::ext::pubsub::connection::Subscriber;
@@ -27,6 +28,7 @@ use crate::server::gateway::{ClientId, Slot};
 /// Each field has the name of its feature's folder.
 #[cfg_attr(test, derive(Default))]
 pub struct Features {
+    pub blocking: Pushes,
     pub feed: Option<Feed>,
     pub monitor: Monitoring,
     pub pubsub: Subscriber,
@@ -126,12 +128,13 @@ impl Connection {
     ) -> Result<Annotations, Reply> {
         let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
         self.ext.sentinel.has_written = true;
-        if proposal.statements().iter().any(Statement::takes_job_or_lock) {
-            self.disconnect.last_taking_slot = Some(slot);
-        }
         let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
-        let is_held = self.ext.redelivery.is_enabled && proposal.pops();
-        let hold = if is_held { self.hold_pop(slot, proposal.statements())? } else { None };
+        let hold = match proposal.pops() {
+            true => {
+                self.with_pops(|it, view| it.begin(slot, proposal.statements(), false, view))?
+            }
+            false => None,
+        };
         Ok(Annotations { hold, limit })
     }
 
@@ -144,13 +147,11 @@ impl Connection {
     ) -> Result<Annotations, Reply> {
         let statements = std::slice::from_ref(attempt);
         self.ext.redelivery.abandon(slot); // an earlier attempt, which has found nothing
-        let is_held = (may_be_gone || self.ext.redelivery.is_enabled) && attempt.pops();
-        let hold = if is_held { self.hold_pop(slot, statements)? } else { None };
+        let hold = match attempt.pops() {
+            true => self.with_pops(|pops, view| pops.begin(slot, statements, may_be_gone, view))?,
+            false => None,
+        };
         Ok(Annotations { hold, limit: self.growth_limit(attempt.action.takes_lock()) })
-    }
-
-    fn hold_pop(&mut self, slot: Slot, statements: &[Statement]) -> Result<Option<PopHold>, Reply> {
-        self.with_pops(|pops, view| pops.begin(slot, statements, view))
     }
 
     /// Only the state machine knows whether a LOCK repeats an earlier request. So at `maxmemory` a
@@ -191,5 +192,10 @@ impl Connection {
     /// Whether a feature needs to know if the client receives the replies so far.
     pub fn awaits_receipt(&self) -> bool {
         self.ext.redelivery.has_in_transit()
+    }
+
+    /// Whether the client may take any time to read its replies, because they have popped elements.
+    pub fn waits_for_reader(&self) -> bool {
+        self.ext.redelivery.waits_for_reader()
     }
 }

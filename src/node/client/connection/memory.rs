@@ -275,6 +275,11 @@ impl Connection {
         Ok(incoming)
     }
 
+    /// Makes a request that has its memory the next one again.
+    pub(super) fn postpone_parsed(&mut self, incoming: Incoming) {
+        (self.memory.paused, self.memory.uses_budget) = (Some(Box::new((incoming, 0))), true);
+    }
+
     /// Refuses the parsed request that waits for memory, if there is one.
     pub(super) fn refuse_paused_request(&mut self, refusal: Reply) {
         if let Some(mut paused) = self.memory.paused.take() {

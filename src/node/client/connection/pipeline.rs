@@ -68,11 +68,6 @@ impl Pipeline {
 impl Connection {
     /// The reply to `request`, if it must not be executed.
     pub(super) fn refuse_request(&mut self, request: &ClientRequest) -> Option<Reply> {
-        if self.disconnect.is_client_gone
-            && let Some(reply) = self.reply_without_client(request)
-        {
-            return Some(reply);
-        }
         let refusal = match &self.pipeline.refusal {
             Some(refusal) => Reply::from(refusal.clone()),
             None if is_served_while_excluded(request) => return None,

@@ -104,6 +104,13 @@ impl Connection {
             Err(NoRequest::NeedsMemory) => return Some(DriverAction::Wait),
             Err(NoRequest::Closing) => return Some(DriverAction::Continue),
         };
+        if !self.ext.blocking.is_idle()
+            && let Step::Execute(ClientRequest::Write(proposal)) = &incoming.step
+            && self.ext.blocking.must_wait(proposal.statements(), &self.replies)
+        {
+            self.postpone_parsed(incoming);
+            return Some(DriverAction::Wait);
+        }
         let is_plain = incoming.profile.is_plain && incoming.filter.is_none();
         if is_plain && self.is_ordinary() && matches!(incoming.step, Step::Execute(_)) {
             let pending = self.begin_request(&incoming);

@@ -25,9 +25,15 @@ use crate::server::gateway::request::Request;
 const REPLY_BYTES_MIN: usize = 256;
 
 impl Connection {
-    pub(super) fn route(&mut self, incoming: Incoming, turn: &mut Turn<'_>) {
+    pub(super) fn route(&mut self, mut incoming: Incoming, turn: &mut Turn<'_>) {
         if let Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)) = incoming.step {
             return self.learn_version();
+        }
+        if self.disconnect.is_client_gone
+            && let Step::Execute(request) = &mut incoming.step
+            && let Some(reply) = Connection::strip_for_gone_client(request, incoming.protocol)
+        {
+            incoming.step = Step::Reply(reply);
         }
         let mut pending = self.begin_request(&incoming);
         self.access.is_settled = false; // the session may have logged out

@@ -39,6 +39,7 @@ impl Connection {
             None => return Some(DriverAction::Read { deadline: None }),
         };
         let authorized = match self.pipeline_refusal() {
+            _ if self.disconnect.is_client_gone => Err(Reply::NullList),
             Some(refusal) => Err(refusal),
             None => self.authorize_wait(&Action::Call(call.call().clone())),
         };
@@ -65,7 +66,10 @@ impl Connection {
     ) -> Option<(Slot, u64, Annotations)> {
         self.meter().set_time(now);
         let (slot, lock) = self.with_wait(|wait, _| wait.begin_request(request, now))?;
-        let authorized = self.authorize_wait(lock.as_ref().unwrap_or(&request.action));
+        let authorized = match self.disconnect.is_client_gone {
+            true => Err(Reply::NullList),
+            false => self.authorize_wait(lock.as_ref().unwrap_or(&request.action)),
+        };
         let admitted =
             authorized.and_then(|it| Ok((slot, it, self.on_attempt(slot, request, may_be_gone)?)));
         admitted.map_err(|it| self.end_wait_with(it)).ok()

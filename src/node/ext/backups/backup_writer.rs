@@ -13,6 +13,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use super::space::{self, Volume};
 use super::{BackupDirectory, last_backups, log_archiver};
 use crate::node::context::Node;
+use crate::node::ext::redelivery::settler;
 use crate::node::notifier::Wakeups;
 use crate::node::snapshots::files::NoSnapshot;
 use crate::raft::types::Index;
@@ -162,7 +163,7 @@ fn relation(node: &Node, place: &Place, index: Index) -> Option<Relation> {
 
 fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) -> io::Result<()> {
     let start = Instant::now();
-    let mut snapshot = wait_for_snapshot(node, index)?;
+    let mut snapshot = wait_for_snapshot(node, settler::wait_until_settled(node, index))?;
     let mut written = write(node, directory, unix_s, &snapshot);
     if written.is_err() && snapshot.read().and_then(Reader::verify).is_err() {
         snapshot = wait_for_snapshot(node, snapshot.id().last.index.next())?;

@@ -15,6 +15,7 @@ use crate::config::limits::{BACKUP_WAIT_MS_MAX, BACKUPS_MAX};
 use crate::kv::reply::{Reply, integer};
 use crate::node::client::Client;
 use crate::node::context::Node;
+use crate::node::ext::redelivery::settler;
 use crate::node::snapshots::files::NoSnapshot;
 use crate::raft::types::Index;
 use crate::server::gateway::ClientId;
@@ -35,8 +36,9 @@ pub fn begin(node: &Node, client: ClientId, index: u64) -> Reply {
         open.insert(client, None);
     }
     let deadline = Instant::now() + Duration::from_millis(BACKUP_WAIT_MS_MAX);
-    let request_snapshot = || node.server.update(|server| server.request_snapshot_at(Index(index)));
-    match node.snapshot_files.wait_for(Index(index), deadline, request_snapshot) {
+    let index = index_to_reach(node, client, Index(index));
+    let request_snapshot = || node.server.update(|server| server.request_snapshot_at(index));
+    match node.snapshot_files.wait_for(index, deadline, request_snapshot) {
         Ok(file) => {
             let last = file.id().last;
             let numbers = [last.index.0, last.term.0, file.length_bytes()];
@@ -53,6 +55,14 @@ pub fn begin(node: &Node, client: ClientId, index: u64) -> Reply {
             }
         }
     }
+}
+
+/// The index at which the pops up to `requested` are settled. A retry gets the same index.
+fn index_to_reach(node: &Node, client: ClientId, requested: Index) -> Index {
+    let earlier = node.backups.targets.lock().get(&client).copied().filter(|it| it.0 == requested);
+    let index = earlier.map_or_else(|| settler::wait_until_settled(node, requested), |it| it.1);
+    node.backups.targets.lock().insert(client, (requested, index));
+    index
 }
 
 /// BACKUP READ: a chunk of the connection's snapshot; empty past the end of the file.
@@ -73,6 +83,7 @@ pub fn read(node: &Node, client: ClientId, index: u64, offset_bytes: u64, count:
 }
 
 pub fn connection_closed(node: &Node, client: &Arc<Client>) {
+    node.backups.targets.lock().remove(&client.id);
     let file = node.backups.downloads.lock().remove(&client.id);
     if file.is_some() {
         // Closing an unlinked snapshot frees its blocks, which is slow.

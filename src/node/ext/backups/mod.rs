@@ -42,6 +42,7 @@ pub use self::problems::problems;
 use crate::node::context::Setup;
 use crate::node::error::ServeError;
 use crate::node::notifier::notifier;
+use crate::raft::types::Index;
 use crate::server::gateway::ClientId;
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot::SnapshotFile;
@@ -66,6 +67,8 @@ pub fn start(setup: &Setup) -> Result<Backups, ServeError> {
 pub struct Backups {
     /// The snapshot that each client is reading; `None` while the client waits for it.
     downloads: Mutex<BTreeMap<ClientId, Option<SnapshotFile<RealDisk>>>>,
+    /// The index in each client's last BACKUP BEGIN, and the index that its snapshot must reach.
+    targets: Mutex<BTreeMap<ClientId, (Index, Index)>>,
     /// When the newest scheduled backup began, even if an earlier process wrote it; 0 if there is
     /// none.
     last_success_unix_s: AtomicU64,

@@ -5,8 +5,10 @@
 //! has ended. The server's [`Waiters`](crate::server::blocking::Waiters) decide what happens in
 //! between.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::pipelines::{Registration, WaitedKeys};
 use crate::kv::commands::{BlockingCall, Flag};
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
@@ -54,6 +56,7 @@ pub struct Wait {
     pub woken_at: Option<Instant>,
     /// The socket has been probed since the input ended.
     is_probed: bool,
+    keys: Registration,
 }
 
 /// What the end of its input means for a blocked client.
@@ -97,6 +100,7 @@ impl Wait {
         Some(Box::new(Wait {
             slot,
             lock: lock.cloned().map(Action::Call),
+            keys: Registration::of(command.1.keys().iter().map(|key| &key[..])),
             command: Some(command),
             is_line_client,
             is_blocked: false,
@@ -105,6 +109,12 @@ impl Wait {
             woken_at: None,
             is_probed: false,
         }))
+    }
+
+    /// The keys have nothing for the client.
+    pub fn block(&mut self, waited: &Arc<WaitedKeys>) {
+        self.is_blocked = true;
+        self.keys.register(waited);
     }
 
     /// A request of the wait is about to be submitted. Returns its slot, and the action whose right

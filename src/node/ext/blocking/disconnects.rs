@@ -13,6 +13,9 @@ pub fn abort_if_waiter_is_gone(client: &Client) {
     if !client.with_connection(|it| it.is_blocked_on_keys()) {
         return;
     }
+    if client.with_connection(|it| it.disconnect.is_client_gone) {
+        return client.abort();
+    }
     let _probing = client.probing.lock();
     let is_read_closed = client.socket.is_read_closed();
     let half_close = client.with_connection(|connection| {

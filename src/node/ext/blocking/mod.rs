@@ -7,6 +7,7 @@
 
 pub(crate) mod connection;
 pub mod disconnects;
+pub mod pipelines;
 pub mod waiters;
 
 use std::sync::Arc;
@@ -26,7 +27,12 @@ use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answered;
 
 pub fn start() -> SharedWaiters {
-    SharedWaiters { waiters: Mutex::default(), is_empty: true.into(), started: clock::now() }
+    SharedWaiters {
+        waiters: Mutex::default(),
+        is_empty: true.into(),
+        started: clock::now(),
+        keys: Arc::default(),
+    }
 }
 
 /// Begins a client's wait. Returns its first request, which is a read.
@@ -109,7 +115,9 @@ fn carry_out(
                     }
                 },
                 Order::Block => {
-                    client.with_connection(|it| it.with_wait(|wait, _| wait.is_blocked = true));
+                    client.with_connection(|it| {
+                        it.with_wait(|wait, _| wait.block(&node.blocking.keys))
+                    });
                     disconnects::abort_if_waiter_is_gone(&client);
                     if client.with_connection(|connection| connection.is_waiting()) {
                         client.wake(); // it must read ahead from now on

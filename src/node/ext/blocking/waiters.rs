@@ -3,11 +3,13 @@
 //! The lock may be held while a connection or the server mutex is taken. While nobody waits, no
 //! thread takes it.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::pipelines::WaitedKeys;
 use crate::node::clock;
 use crate::server::Unhealthy;
 use crate::server::blocking::Waiters;
@@ -21,6 +23,7 @@ pub struct SharedWaiters {
     /// Nobody waits, so the lock need not be taken.
     pub(super) is_empty: AtomicBool,
     pub(super) started: Instant,
+    pub keys: Arc<WaitedKeys>,
 }
 
 impl SharedWaiters {

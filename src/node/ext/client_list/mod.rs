@@ -38,20 +38,21 @@ pub fn list(node: &Node, filter: &ClientFilter) -> Reply {
     Reply::Lines(own.chain(remote::lines(node, filter)).collect())
 }
 
-/// CLIENT KILL. It reaches another server only if it names one connection, so that a filter such
-/// as `TYPE normal` can drain a single server.
+/// CLIENT KILL. It reaches other servers only if it names a user or one connection, so that a
+/// filter such as `TYPE normal` can drain a single server.
 pub fn kill(node: &Node, caller: &Client, filter: &ClientFilter, returns_count: bool) -> Reply {
     let accounts = node.auth.directory.current();
     if let Some(user) = filter.user.as_ref().filter(|user| accounts.users.get(user).is_none()) {
         return Reply::err(format!("No such user '{}'", excerpt(user)));
     }
     let mut killed = local::kill(node, Some(caller), filter);
-    if killed == 0 && names_one_connection(filter) {
+    let is_remote = if names_one_connection(filter) { killed == 0 } else { filter.user.is_some() };
+    if is_remote {
         if is_address_ambiguous(node, filter) {
             return Reply::err("clients of several servers have this address; use CLIENT KILL ID");
         }
         match remote::change(node, filter.ids.as_ref(), &ClientsRequest::Kill(filter.clone())) {
-            Ok(count) => killed = count,
+            Ok(count) => killed += count,
             Err(unknown) => return unknown,
         }
     }

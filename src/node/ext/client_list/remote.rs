@@ -120,7 +120,9 @@ pub(super) fn change(
             }
         }
     }
-    unknown.filter(|_| total == 0).map_or(Ok(total), Err)
+    // A request for one connection is done once any server has found it.
+    let is_for_user = matches!(request, ClientsRequest::Kill(filter) if filter.user.is_some());
+    unknown.filter(|_| total == 0 || is_for_user).map_or(Ok(total), Err)
 }
 
 /// The reachable peers that may have one of these connections.
@@ -158,7 +160,7 @@ fn inquire<T: DeserializeOwned>(
     }
     let (inquiry, start) =
         (Relayed::inquiry(&node.config, peer, Topic::Clients, request), Instant::now());
-    let result = dial::inquire(&peer.peer, state.address, &inquiry, node.peers.tls(), timeout);
+    let result = dial::inquire(&peer.peer, state.address, &inquiry, node.peers.security(), timeout);
     state.timed_out_at = (result.is_err() && start.elapsed() >= timeout).then(Instant::now);
     match result {
         Ok((address, answer)) => {

@@ -58,7 +58,7 @@ pub fn refresh(node: &Node, peer: &Member, mirror: &Arc<Mirror>, wants_history: 
     {
         return;
     }
-    let (request, tls) = (request(node, peer, &state), node.peers.tls().cloned());
+    let (request, security) = (request(node, peer, &state), node.peers.security().clone());
     let timeout = Duration::from_millis(match state.failure {
         Some(Failure::NoAnswer) => REPORT_FROZEN_TIMEOUT_MS,
         _ => REPORT_TIMEOUT_MS,
@@ -66,7 +66,7 @@ pub fn refresh(node: &Node, peer: &Member, mirror: &Arc<Mirror>, wants_history: 
     let (id, name, address, mirror) = (peer.id, peer.peer.clone(), state.address, mirror.clone());
     let mut inquirer = take(&mut state.inquirer);
     let started = thread::Builder::new().name(format!("report-{id}")).spawn(move || {
-        let answer = inquirer.inquire(&name, address, &request, tls.as_ref(), timeout);
+        let answer = inquirer.inquire(&name, address, &request, &security, timeout);
         let result = answer.map_err(classify).and_then(|(at, bytes)| Ok((at, decode(&bytes, id)?)));
         let mut state = mirror.state.lock();
         state.inquirer = inquirer;

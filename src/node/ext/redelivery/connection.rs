@@ -8,14 +8,17 @@ use std::time::{Duration, Instant};
 
 use super::verdict::{Evidence, Link, Progress, Verdict, decide};
 use super::{Redelivery, SharedLedger};
+use crate::config::RedeliverPops;
+use crate::kv::access::AclCategory;
 use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
-use crate::kv::request::{PopHold, Statement};
+use crate::kv::request::{Action, PopHold, Statement};
 use crate::node::client::connection::View;
 use crate::node::client::reply_queue::ReplyQueue;
 use crate::protocol::Session;
 use crate::server::gateway::Slot;
 use crate::server::redelivery::HELD_MS_MAX;
+use crate::transport::send_queue::SendQueue;
 
 /// Longer than TCP delays an acknowledgement.
 const STALL_MIN: Duration = Duration::from_millis(250);
@@ -31,8 +34,7 @@ const PIPELINED_POPS_MAX: usize = 2048;
 
 #[derive(Default)]
 pub struct Pops {
-    /// `redeliver_pops` is set.
-    pub is_enabled: bool,
+    setting: RedeliverPops,
     pub(super) ledger: Arc<SharedLedger>,
     /// In the order of their slots, so no pop is at a later stage than the one before it.
     pub(super) in_transit: VecDeque<Pop>,
@@ -50,6 +52,8 @@ pub struct Pops {
     all_acknowledged_at: Option<Instant>,
     /// At the last check, a reply had been unacknowledged for [`STALL_MIN`].
     is_stalled: bool,
+    /// At the last check, the client's host did not answer.
+    is_unreachable: bool,
     /// The first error that was taken from the socket.
     pub socket_error: Option<ErrorKind>,
     closing: Option<Closing>,
@@ -59,6 +63,17 @@ pub struct Pop {
     number: u64,
     slot: Slot,
     stage: Stage,
+    /// See [`verdict`](super::verdict).
+    is_strict: bool,
+}
+
+/// A client that has sent nothing since these times has received what was acknowledged before.
+#[derive(Clone, Copy, Default)]
+pub struct SilentSince {
+    pub(super) usual: Option<Instant>,
+    pub(super) strict: Option<Instant>,
+    /// The system goes on sending after the process has ended, so a slow reader gets its replies.
+    pub(super) is_stopping: bool,
 }
 
 /// How far a reply has come.
@@ -83,6 +98,7 @@ enum Stage {
 struct Closing {
     at: Instant,
     is_outage: bool,
+    is_stopping: bool,
     /// The TCP connection no longer exists, and its errors have been noted.
     has_ended: bool,
 }
@@ -90,31 +106,42 @@ struct Closing {
 impl Pops {
     pub fn new(redelivery: &Redelivery) -> Pops {
         let ledger = Arc::clone(&redelivery.ledger);
-        Pops { is_enabled: redelivery.is_enabled, ledger, ..Pops::default() }
+        Pops { setting: redelivery.setting, ledger, ..Pops::default() }
     }
 
-    /// Call it for a request that pops. Returns what its entry must carry, or its refusal.
+    /// Call it for a request that pops. Returns what its entry must carry, or its refusal. The pop
+    /// of a client that `may_be_gone` is under the strict rule, whatever the setting.
     pub fn begin(
         &mut self,
         slot: Slot,
         statements: &[Statement],
+        may_be_gone: bool,
         view: View,
     ) -> Result<Option<PopHold>, Reply> {
         let ledger = &self.ledger;
-        let has_version = ledger.log_had_version || view.settings.version() >= since::REDELIVERY;
-        if !has_version || view.replies.is_silent(slot) {
+        let version = ledger.log_version.max(view.settings.version());
+        let is_usual = self.setting != RedeliverPops::Never && version >= since::DISCARDED_POPS;
+        let is_strict = may_be_gone
+            || self.setting == RedeliverPops::InDoubt && statements.iter().any(pops_in_order);
+        if !(is_usual || is_strict && version >= since::REDELIVERY) || view.replies.is_silent(slot)
+        {
             return Ok(None);
         }
         let mut pops = ledger.pops.lock();
         let bytes = pops.in_transit_bytes();
         if !ledger.limit.allows(bytes) {
-            return Err(Reply::error(&format!(
-                "OOM the pops whose replies this server's clients have not read take {bytes} \
-                 bytes (redis.redeliver_pops); nothing was executed, send shorter pipelines"
-            )));
+            // Many libraries drop all replies of a pipeline if one is an error.
+            return match is_strict {
+                false => Ok(None),
+                true => Err(Reply::error(&format!(
+                    "OOM the pops whose replies this server's clients have not read take {bytes} \
+                     bytes (redis.redeliver_pops); nothing was executed, send shorter pipelines"
+                ))),
+            };
         }
         let hold = pops.begin(view.id, statements);
-        self.in_transit.push_back(Pop { number: hold.number, slot, stage: Stage::Pending });
+        let (number, stage) = (hold.number, Stage::Pending);
+        self.in_transit.push_back(Pop { number, slot, stage, is_strict });
         Ok(Some(hold))
     }
 
@@ -171,6 +198,11 @@ impl Pops {
         !self.in_transit.is_empty()
     }
 
+    /// Whether its pops stay held for as long as the client takes to read their replies.
+    pub fn waits_for_reader(&self) -> bool {
+        !self.is_unreachable && self.in_transit.front().is_some_and(|pop| !pop.is_strict)
+    }
+
     /// Whether the socket must be inspected after the driver's turn.
     pub fn has_input_to_check(&self) -> bool {
         self.has_new_input || self.has_earlier_input
@@ -188,14 +220,14 @@ impl Pops {
         let is_early = self.all_acknowledged_at.is_some_and(|at| now < at + CHECK_INTERVAL)
             && self.in_transit.len() <= UNCHECKED_POPS_MAX;
         let oldest = self.in_transit.get(self.in_transit.partition_point(Pop::is_acknowledged));
-        self.is_closed() || !is_early && oldest.is_some_and(Pop::is_sent)
+        self.is_closed() || !is_early && oldest.is_some_and(|pop| pop.stage != Stage::Pending)
     }
 
-    /// If this check `follows_request`, the client had not read the `unacknowledged_bytes` when it
+    /// If this check `follows_request`, the client had not read the unacknowledged bytes when it
     /// sent that request.
     pub(super) fn observe_acknowledgements(
         &mut self,
-        unacknowledged_bytes: u64,
+        SendQueue { unacknowledged_bytes, is_retransmitting }: SendQueue,
         follows_request: bool,
         now: Instant,
     ) {
@@ -204,7 +236,7 @@ impl Pops {
             self.followed_bytes = acknowledged_bytes;
         }
         self.all_acknowledged_at = (unacknowledged_bytes == 0).then_some(now);
-        self.is_stalled = false;
+        (self.is_stalled, self.is_unreachable) = (false, is_retransmitting);
         let first = self.in_transit.partition_point(Pop::is_acknowledged);
         for pop in self.in_transit.range_mut(first..) {
             let Stage::Sent { end, sent_at, acknowledged_at } = &mut pop.stage else { break };
@@ -217,11 +249,13 @@ impl Pops {
     }
 
     /// The driver is done with the connection, so the unsent replies will never be sent.
-    pub(super) fn close(&mut self, is_outage: bool, now: Instant) {
+    pub(super) fn close(&mut self, is_outage: bool, is_stopping: bool, now: Instant) {
         // A client that had ended its input before the reply has not closed because of an error.
-        // Without the setting, a pop is held only to find out whether its client is still there.
-        let is_outage = is_outage && self.is_enabled && !self.has_left_early;
-        self.closing = Some(Closing { at: now, is_outage, has_ended: false });
+        // With `false`, a pop is held only to find out whether its client is still there.
+        let is_doubtful = self.setting != RedeliverPops::Never && !self.has_left_early;
+        let is_outage = is_outage && is_doubtful;
+        let is_stopping = is_stopping && is_doubtful && self.setting == RedeliverPops::InDoubt;
+        self.closing = Some(Closing { at: now, is_outage, is_stopping, has_ended: false });
         let (mut ledger, sent) =
             (self.ledger.pops.lock(), self.in_transit.partition_point(Pop::is_sent));
         self.in_transit.drain(sent..).for_each(|pop| ledger.abandon(pop.number));
@@ -237,16 +271,21 @@ impl Pops {
     /// followed by a reset instead, each with its number and the time of its reply.
     pub(super) fn settle(
         &mut self,
-        silent_since: Option<Instant>,
+        silent_since: SilentSince,
         now: Instant,
     ) -> Vec<(u64, Instant)> {
         let mut resets = Vec::new();
-        while let Some(&Pop { number, stage, .. }) = self.in_transit.front()
+        while let Some(&Pop { number, stage, is_strict, .. }) = self.in_transit.front()
             && let Stage::Sent { end, sent_at, acknowledged_at } = stage
         {
+            let will_arrive = silent_since.is_stopping && self.waits_for_reader();
+            let silent_since = if is_strict { silent_since.strict } else { silent_since.usual };
             let progress = match acknowledged_at {
                 Some(at) if Some(at) <= silent_since => Progress::AcknowledgedLongAgo,
                 Some(_) => Progress::Acknowledged,
+                None if will_arrive && Some(sent_at) <= silent_since => {
+                    Progress::AcknowledgedLongAgo
+                }
                 None if self.is_stalled => Progress::Stalled,
                 None => Progress::Sent,
             };
@@ -254,7 +293,10 @@ impl Pops {
                 progress,
                 has_later_request: end <= self.followed_bytes,
                 link: self.link(now),
-                was_closed_in_outage: self.closing.is_some_and(|closing| closing.is_outage),
+                was_closed_in_outage: self
+                    .closing
+                    .is_some_and(|it| it.is_outage || it.is_stopping && is_strict),
+                is_strict,
             }) {
                 None => break,
                 Some(Verdict::Received) => self.ledger.pops.lock().mark_received(number),
@@ -275,6 +317,7 @@ impl Pops {
             Some(ConnectionReset | BrokenPipe) if !self.has_left_early => Link::Reset,
             Some(_) => Link::Failed,
             None if closing.has_ended => Link::Closed,
+            None if self.waits_for_reader() => Link::Open,
             None if now > closing.at + Duration::from_millis(HELD_MS_MAX) => Link::Failed,
             None => Link::Open,
         }
@@ -287,6 +330,12 @@ impl Pops {
     pub(super) fn has_reply_in_transit(&self) -> bool {
         self.in_transit.front().is_some_and(|pop| pop.stage != Stage::Pending)
     }
+}
+
+/// Whether it pops from a list or a sorted set. SPOP is never under the strict rule.
+fn pops_in_order(statement: &Statement) -> bool {
+    statement.pops()
+        && matches!(&statement.action, Action::Call(it) if !it.spec().is_in(AclCategory::Set))
 }
 
 impl Pop {

@@ -1,5 +1,5 @@
 //! `redis.redeliver_pops`: a popped element returns to its key unless its client has received it.
-//! Without that setting, this applies only to the blocking pops of clients that may be gone.
+//! With the value `false`, this applies only to the blocking pops of clients that may be gone.
 //!
 //! The store holds each popped element until this server confirms or returns it, by the rules in
 //! [`server::redelivery`](crate::server::redelivery).
@@ -9,7 +9,7 @@
 //! | [`verdict`] | the rule: received, or deliver again |
 //! | [`connection`] | follows the reply to each pop, and collects the evidence |
 //! | [`receipts`] | asks the socket what TCP has acknowledged |
-//! | [`resets`] | limits the deliveries to clients that always close with a reset |
+//! | [`resets`] | with `true`, limits the deliveries to clients that always close with a reset |
 //! | [`settler`] | the thread that proposes confirmations and returns |
 
 pub(crate) mod connection;
@@ -25,9 +25,10 @@ use std::sync::{Arc, LazyLock};
 use parking_lot::Mutex;
 
 use self::resets::Reset;
+use crate::config::RedeliverPops;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
-use crate::kv::cluster::since;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::store::Host;
 use crate::node::context::{Node, Setup};
 use crate::node::services::memory::shares::PoolLimit;
@@ -37,17 +38,15 @@ use crate::server::redelivery::PopLedger;
 use crate::transport::send_queue::SendQueues;
 
 pub fn start(setup: &Setup) -> Redelivery {
-    let is_enabled = setup.config.redis.redeliver_pops;
     let open = if setup.is_simulated() { SendQueues::default } else { open_send_queues };
     let send_queues = LazyLock::new(open);
-    if is_enabled {
-        LazyLock::force(&send_queues);
-    }
-    let log_had_version = setup.server.read(|it| it.log_has_version(since::REDELIVERY));
+    let is_in_log = |version: &ClusterVersion| setup.server.read(|it| it.log_has_version(*version));
+    let versions = [since::DISCARDED_POPS, since::REDELIVERY];
+    let log_version = versions.into_iter().find(is_in_log).unwrap_or_default();
     let limit = setup.limit(Pool::Pops);
-    let ledger = SharedLedger { log_had_version, limit, send_queues, pops: Mutex::default() };
+    let ledger = SharedLedger { log_version, limit, send_queues, pops: Mutex::default() };
     let redelivery = Redelivery {
-        is_enabled,
+        setting: setup.config.redis.redeliver_pops,
         host: setup.host,
         ledger: Arc::new(ledger),
         settler: setup.threads.lazy("pop-settler", |node| settler::run(node)),
@@ -63,7 +62,7 @@ pub fn start(setup: &Setup) -> Redelivery {
 
 fn open_send_queues() -> SendQueues {
     SendQueues::open().unwrap_or_else(|error| {
-        log::warn!(
+        log::info!(
             "the redelivery of pops cannot see TCP acknowledgements on this system, so a reply \
              that is lost in the network may count as received: {error}"
         );
@@ -81,8 +80,8 @@ pub fn tick(node: &Node) {
 }
 
 pub struct Redelivery {
-    /// The setting. Without it, a server still returns the pops of other servers and incarnations.
-    pub is_enabled: bool,
+    /// Even with `false`, a server returns the pops of other servers and incarnations.
+    setting: RedeliverPops,
     host: Host,
     ledger: Arc<SharedLedger>,
     settler: LazyThread,
@@ -101,9 +100,9 @@ pub struct Redelivery {
 /// What the connections share.
 #[derive(Default)]
 pub struct SharedLedger {
-    /// The recovered log allows held pops, even before the server has applied it.
-    log_had_version: bool,
-    /// Further pops are refused while this much is in transit.
+    /// The recovered log has at least this version, even before the server has applied it.
+    log_version: ClusterVersion,
+    /// While this much is in transit, further pops are not held, or under the strict rule refused.
     limit: PoolLimit,
     send_queues: LazyLock<SendQueues>,
     /// No other lock is taken while this one is held.
@@ -116,7 +115,8 @@ impl Redelivery {
     }
 
     pub fn start_settler_if_needed(&self, machine: &StateMachine) {
-        self.settler.start_if(|| self.is_enabled || !machine.held_pops().is_empty());
+        let has_pops = || !machine.held_pops().is_empty() || self.ledger.pops.lock().was_used();
+        self.settler.start_if(has_pops);
     }
 }
 

@@ -10,18 +10,19 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::connection::Pops;
+use super::connection::{Pops, SilentSince};
 use super::resets::Reset;
 use crate::node::client::Client;
 use crate::node::client::connection::View;
 use crate::node::clock;
 use crate::node::context::Node;
+use crate::server::Unhealthy;
+use crate::transport::send_queue::SendQueue;
 
 const WRITER_CHECK_INTERVAL: Duration = Duration::from_micros(50);
 
 /// Settles the pops that have a verdict, and removes a closed client once it has none in transit.
-/// Silence counts for the replies that were acknowledged before `silent_since`.
-pub fn check(node: &Node, client: &Client, silent_since: Option<Instant>, now: Instant) {
+pub fn check(node: &Node, client: &Client, silent_since: SilentSince, now: Instant) {
     let settle = |pops: &mut Pops, is_writing| {
         inspect(client, pops, is_writing, now);
         for (number, sent_at) in pops.settle(silent_since, now) {
@@ -60,13 +61,15 @@ fn inspect(client: &Client, pops: &mut Pops, is_writing: bool, now: Instant) {
     if !pops.is_tcp_check_due(now) {
         return;
     }
-    let unacknowledged_bytes = match client.socket.as_simulated() {
-        Some(socket) => socket.unacknowledged_bytes(),
-        None if client.socket.is_relayed() => (!pops.is_closed()).then_some(0),
-        None => pops.ledger.send_queues.unacknowledged_bytes(client.socket.tcp()),
+    let queue = match client.socket.as_simulated() {
+        Some(socket) => socket
+            .unacknowledged_bytes()
+            .map(|bytes| SendQueue { unacknowledged_bytes: bytes, is_retransmitting: bytes > 0 }),
+        None if client.socket.is_relayed() => (!pops.is_closed()).then(SendQueue::default),
+        None => pops.ledger.send_queues.get(client.socket.tcp()),
     };
-    match unacknowledged_bytes {
-        Some(bytes) => pops.observe_acknowledgements(bytes, follows_request, now),
+    match queue {
+        Some(queue) => pops.observe_acknowledgements(queue, follows_request, now),
         // Until it closes the connection, the driver may have an error that it has yet to report.
         None if !pops.is_closed() || is_writing => {}
         None => pops.observe_end(client.socket.take_error().map(|it| it.kind())),
@@ -92,10 +95,12 @@ pub fn connection_closed(node: &Node, client: &Client) -> bool {
     if !client.with_connection(|connection| connection.awaits_receipt()) {
         return false;
     }
-    let is_outage = node.server.read(|it| it.lacks_leader_for_long() || it.health().is_err());
+    let (lacks_leader, health) = node.server.read(|it| (it.lacks_leader_for_long(), it.health()));
+    let is_stopping = health == Err(Unhealthy::Stopping);
+    let is_outage = lacks_leader || health.is_err() && !is_stopping;
     client.socket.shut_down_stream(Shutdown::Both);
     let now = clock::now();
-    client.with_connection(|connection| connection.with_pops(|pops, _| pops.close(is_outage, now)));
-    check(node, client, None, now);
+    client.with_connection(|it| it.with_pops(|pops, _| pops.close(is_outage, is_stopping, now)));
+    check(node, client, SilentSince::default(), now);
     true
 }

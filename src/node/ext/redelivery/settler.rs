@@ -3,10 +3,12 @@
 //!
 //! [`server::redelivery`](crate::server::redelivery) has the rules.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::connection::SilentSince;
 use super::receipts;
 use super::resets::ResetCounts;
 use crate::kv::commands::Settlement;
@@ -14,16 +16,22 @@ use crate::kv::reply::Reply;
 use crate::kv::store::HeldPops;
 use crate::node::clock;
 use crate::node::context::Node;
+use crate::raft::types::Index;
+use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answer;
 use crate::server::{Server, Unhealthy};
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// A client that sends nothing for this long after a reply has arrived is working on its job.
-const SILENCE: Duration = Duration::from_secs(3);
+const SILENCE: Duration = Duration::from_millis(100);
 
-/// A graceful shutdown waits for that silence, so it is shorter then.
-const SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
+/// The silence under the strict rule. A graceful shutdown waits for it, so it is shorter then.
+const STRICT_SILENCE: Duration = Duration::from_secs(3);
+const STRICT_SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
+
+/// How long a backup waits for held pops. One that takes longer has not reached its client.
+const BACKUP_WAIT_MAX: Duration = Duration::from_secs(2);
 
 pub fn run(node: &Node) {
     let mut settler = Settler::default();
@@ -50,7 +58,7 @@ impl Settler {
         let (has_leader, is_outage) =
             node.server.read(|it| (it.raft().leader().is_some(), it.lacks_leader_for_long()));
         self.serving_since = (!is_outage).then(|| self.serving_since.unwrap_or_else(clock::now));
-        check_clients(node, self.serving_since.filter(|_| has_leader));
+        let reachable_clients = check_clients(node, self.serving_since.filter(|_| has_leader));
 
         let resets = std::mem::take(&mut *redelivery.resets.lock());
         let machine = node.state_machine.lock();
@@ -65,7 +73,8 @@ impl Settler {
         let elements = held.iter().flat_map(HeldPops::iter).map(|(_, pop)| pop.element_count());
         redelivery.held_elements.store(elements.sum::<usize>() as u64, Relaxed);
 
-        let context = node.server.read(Server::settlement_context);
+        let mut context = node.server.read(Server::settlement_context);
+        context.reachable_clients = reachable_clients;
         let settlements = redelivery.ledger.pops.lock().settle(&held, &context);
         (held, settlements)
     }
@@ -80,16 +89,40 @@ pub fn has_unsettled_pops(node: &Node) -> bool {
         && node.state_machine.try_lock().is_none_or(|it| it.held_pops().iter().any(is_own))
 }
 
-/// Silence counts only while writes are executed. Otherwise the client may be waiting, on another
-/// connection, for a write that is going to fail.
-fn check_clients(node: &Node, serving_since: Option<Instant>) {
-    let is_stopping = node.health() == Err(Unhealthy::Stopping);
-    let (now, silence) = (clock::now(), if is_stopping { SILENCE_WHILE_STOPPING } else { SILENCE });
-    let silent_since = serving_since.filter(|since| now - *since >= silence).map(|_| now - silence);
-    let clients = node.redelivery.ledger.pops.lock().clients();
-    for client in clients.into_iter().filter_map(|id| node.clients.get(id)) {
-        receipts::check(node, &client, silent_since, now);
+/// Waits until the pops up to `index` are settled. A backup that reaches the returned index has no
+/// element that a client had received before the entry at `index`.
+pub fn wait_until_settled(node: &Node, index: Index) -> Index {
+    let deadline = Instant::now() + BACKUP_WAIT_MAX;
+    while node.redelivery.settler.is_started() {
+        let machine = node.state_machine.lock();
+        let (applied, held) = (Index(machine.applied_index()), machine.held_pops());
+        let visible_index = index.0 + machine.cluster().index_offset();
+        drop(machine);
+        let has_earlier =
+            held.iter().flat_map(HeldPops::iter).any(|it| it.1.index <= visible_index);
+        if applied >= index && !has_earlier || Instant::now() >= deadline {
+            return applied.max(index);
+        }
+        thread::sleep(INTERVAL / 2);
     }
+    index
+}
+
+/// Silence counts only while writes are executed. Otherwise the client may be waiting, on another
+/// connection, for a write that is going to fail. Returns the clients whose pops must stay held.
+fn check_clients(node: &Node, serving_since: Option<Instant>) -> BTreeSet<ClientId> {
+    let (now, is_stopping) = (clock::now(), node.health() == Err(Unhealthy::Stopping));
+    let since = |silence| serving_since.filter(|it| now - *it >= silence).map(|_| now - silence);
+    let strict = since(if is_stopping { STRICT_SILENCE_WHILE_STOPPING } else { STRICT_SILENCE });
+    let silent_since = SilentSince { usual: since(SILENCE), strict, is_stopping };
+    let mut clients = node.redelivery.ledger.pops.lock().clients();
+    clients.retain(|id| {
+        node.clients.get(*id).is_some_and(|client| {
+            receipts::check(node, &client, silent_since, now);
+            client.with_connection(|it| it.waits_for_reader())
+        })
+    });
+    clients
 }
 
 /// After a failure, the next check proposes the settlement again.

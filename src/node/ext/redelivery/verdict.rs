@@ -1,9 +1,12 @@
-//! Decides whether a client has received the reply to its pop. In doubt, it has not.
+//! Decides whether a client has received the reply to its pop.
 //!
 //! The protocol has no acknowledgement, and a successful write proves nothing. Even a reply that
 //! the client's host has acknowledged over TCP may be unread, or be dropped again: Celery drops a
 //! job if the server fails before the worker has recorded the job there. So the client itself must
-//! show that it has the reply, by another request, by an orderly close, or by silence.
+//! show that it has the reply, by another request, by a close, or by silence.
+//!
+//! By default, a client that can have the reply has it, as Redis assumes too. With
+//! `redeliver_pops = true` the rule is *strict*: in doubt, the client does not have it.
 
 /// What is known about a reply that has been written to its socket.
 #[derive(Clone, Copy, Debug)]
@@ -14,6 +17,7 @@ pub(super) struct Evidence {
     pub(super) link: Link,
     /// The connection was closed while the server could not execute writes.
     pub(super) was_closed_in_outage: bool,
+    pub(super) is_strict: bool,
 }
 
 /// How far the reply had come when TCP was last asked.
@@ -50,7 +54,7 @@ pub(super) enum Verdict {
 
 /// `None` while it is too early to say.
 pub(super) fn decide(evidence: Evidence) -> Option<Verdict> {
-    let Evidence { progress, has_later_request, link, was_closed_in_outage } = evidence;
+    let Evidence { progress, has_later_request, link, was_closed_in_outage, is_strict } = evidence;
     let is_request_a_receipt = match progress {
         Progress::Acknowledged | Progress::AcknowledgedLongAgo => true,
         // TCP cannot be asked about a connection that ends right behind the request.
@@ -63,8 +67,14 @@ pub(super) fn decide(evidence: Evidence) -> Option<Verdict> {
         _ if was_closed_in_outage => Some(Verdict::DeliverAgain),
         Link::Open => (progress == Progress::AcknowledgedLongAgo).then_some(Verdict::Received),
         Link::Closed => Some(Verdict::Received),
-        Link::Reset => Some(Verdict::DeliverAgainAfterReset),
-        Link::Failed => Some(Verdict::DeliverAgain),
+        Link::Reset if is_strict => Some(Verdict::DeliverAgainAfterReset),
+        Link::Failed if is_strict => Some(Verdict::DeliverAgain),
+        // Even a reader that was stalled at the last check may have read everything since.
+        Link::Reset => Some(Verdict::Received),
+        Link::Failed => Some(match progress {
+            Progress::Acknowledged | Progress::AcknowledgedLongAgo => Verdict::Received,
+            Progress::Sent | Progress::Stalled => Verdict::DeliverAgain,
+        }),
     }
 }
 
@@ -75,7 +85,13 @@ mod tests {
     use super::*;
 
     fn without_request(progress: Progress, link: Link) -> Evidence {
-        Evidence { progress, link, has_later_request: false, was_closed_in_outage: false }
+        Evidence {
+            progress,
+            link,
+            has_later_request: false,
+            was_closed_in_outage: false,
+            is_strict: true,
+        }
     }
 
     fn with_request(progress: Progress, link: Link) -> Evidence {
@@ -83,7 +99,17 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_or_a_failure_is_never_a_receipt() {
+    fn by_default_an_element_returns_only_if_its_client_cannot_have_it() {
+        let verdicts = |link| {
+            [Sent, Stalled, Acknowledged]
+                .map(|it| decide(Evidence { is_strict: false, ..without_request(it, link) }))
+        };
+        assert_eq!(verdicts(Link::Reset), [Some(Received); 3]);
+        assert_eq!(verdicts(Link::Failed), [DeliverAgain, DeliverAgain, Received].map(Some));
+    }
+
+    #[test]
+    fn under_the_strict_rule_a_reset_or_a_failure_is_never_a_receipt() {
         for progress in [Sent, Stalled, Acknowledged, AcknowledgedLongAgo] {
             let verdict = |link| decide(without_request(progress, link));
             assert_eq!(verdict(Link::Reset), Some(DeliverAgainAfterReset));

@@ -16,7 +16,6 @@ use parking_lot::RwLock;
 
 use crate::config::memory::Pool;
 use crate::kv;
-use crate::kv::commands::takes_job_or_lock;
 use crate::kv::request::{ScriptCall, ScriptSource};
 use crate::kv::store::ScriptTable;
 use crate::kv::{StateMachine, StopReason};
@@ -110,19 +109,6 @@ impl AppliedScripts {
     pub fn usage(&self) -> (usize, u64) {
         let table = self.table.read();
         (table.len(), table.memory_bytes())
-    }
-
-    /// Whether the script's text names a command that takes a job or a lock.
-    pub fn may_take(&self, call: &ScriptCall) -> bool {
-        let table = self.table.read();
-        let text = match &call.source {
-            ScriptSource::Text(text) => Some(text),
-            ScriptSource::Table | ScriptSource::Omitted => table.kept_text(&call.digest),
-        };
-        // Between quotes, so that comments and variables do not count.
-        let mut quoted =
-            text.into_iter().flat_map(|it| it.split(|byte| matches!(byte, b'\'' | b'"')));
-        quoted.any(takes_job_or_lock)
     }
 
     /// Leaves out a text that is stored, and fills in the limits on the store.

@@ -25,6 +25,7 @@
 //! | `passwords/` | hashing and checking passwords, the first password, and a reset |
 //! | `authenticator.rs` | the thread that decides each AUTH |
 //! | `directory.rs`, `users.rs` | the users in force; publishing and changing them |
+//! | `peer_secret.rs` | what the servers prove to each other |
 //! | `unauthenticated.rs` | the connections that have yet to authenticate |
 //! | `commands.rs`, `denials.rs` | ACL, and its log |
 //!
@@ -36,6 +37,7 @@ pub(crate) mod commands;
 mod denials;
 mod directory;
 pub mod passwords;
+pub mod peer_secret;
 pub mod unauthenticated;
 pub mod users;
 

@@ -28,6 +28,9 @@ pub fn publish(node: &Node, machine: &StateMachine) {
         is_superseded
     });
     let Some(accounts) = published else { return };
+    if let Some(peers) = &node.peers.0 {
+        peers.security().keys.set(super::peer_secret::cluster_keys(&accounts));
+    }
     node.auth.prepare_for_logins();
     node.settings.advance_generation();
     node.auth.cache.retain(&accounts.users);

@@ -92,7 +92,8 @@ fn run(node: &Node) {
         node.server.read(|it| peers.retain(|peer| it.raft().is_connected(ServerId(peer.id))));
         in_parallel(THREAD, &peers, |peer| {
             let inquiry = Relayed::inquiry(&node.config, peer, Topic::Overload, own);
-            let _repeated = dial::inquire(&peer.peer, None, &inquiry, node.peers.tls(), TIMEOUT);
+            let _repeated =
+                dial::inquire(&peer.peer, None, &inquiry, node.peers.security(), TIMEOUT);
         });
         reported = own;
     }

@@ -27,6 +27,7 @@ use super::World;
 use super::locks::{LockCall, LockWait};
 use super::queue::Event;
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::protocol::Protocol;
 use crate::server::gateway::answer::Answer;
@@ -59,6 +60,8 @@ pub(super) struct Link {
     /// The server's name for it.
     pub(super) id: ClientId,
     pub(super) role: Role,
+    /// The cluster version that its server had applied then.
+    pub(super) opened_at_version: ClusterVersion,
     socket: Arc<Socket>,
     is_scheduled: bool,
     protocol: Protocol,
@@ -158,6 +161,11 @@ impl Link {
         self.socket.lock().leaving.is_some()
     }
 
+    /// Whether its client has closed it, in good order or with a reset.
+    pub(super) fn was_closed(&self) -> bool {
+        matches!(self.socket.lock().leaving, Some(Leaving::Closes | Leaving::Resets))
+    }
+
     /// Whether either end has closed it.
     pub(super) fn has_ended(&self) -> bool {
         self.has_left() || self.socket.lock().is_shut_down
@@ -217,6 +225,7 @@ impl World {
         let socket = Arc::new(Socket::default());
         socket.lock().capacity_bytes = self.links.capacity_bytes;
         let id = self.with_node(host, |node| node.accept(socket.clone()));
+        let opened_at_version = self.process(host).state.cluster().version();
         let Links { random, opened, .. } = &mut self.links;
         let is_client = matches!(role, Role::Client(_));
         let tracks = is_client && Feature::Tracking.is_high(self.plan.seed) && random.chance(7_000);
@@ -226,6 +235,7 @@ impl World {
             host,
             id,
             role,
+            opened_at_version,
             socket,
             is_scheduled: false,
             protocol,

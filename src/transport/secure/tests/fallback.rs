@@ -92,7 +92,8 @@ fn an_older_server_is_not_mistaken_for_one_that_refuses_a_fault() {
         opening.answer_fault_request(&identity(CLUSTER, 1), &PEERS, |_, _| Err("off".to_owned()))
     });
     let ours = &identity(CLUSTER, 2);
-    let dialler = Dialler { ours, peer: ServerId(1), timeout: TIMEOUT, tls: None };
+    let dialler =
+        Dialler { ours, peer: ServerId(1), timeout: TIMEOUT, security: &PeerSecurity::default() };
     let request = || dialler.request_fault(&address.to_string(), &ClusterFault::Heal);
     assert_eq!([request(), request()].map(|it| it.expect("no error")), [None, None]);
     assert_fails(&request(), "refused by the peer: off");

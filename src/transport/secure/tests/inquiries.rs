@@ -18,7 +18,13 @@ fn reports_share_a_connection_and_a_closed_one_is_replaced() {
     let mut inquirer = Inquirer::default();
     let connections = [Topic::Report, Topic::Report, Topic::Relay, Topic::Report].map(|topic| {
         let request = Request { sender: Party::new(CLUSTER, 2), receiver: 1, topic, body: vec![] };
-        let answer = inquirer.inquire(&address.to_string(), None, &request, Some(&second), TIMEOUT);
+        let answer = inquirer.inquire(
+            &address.to_string(),
+            None,
+            &request,
+            &PeerSecurity { tls: Some(second.clone()), ..PeerSecurity::default() },
+            TIMEOUT,
+        );
         answer.expect("an answer").1[0]
     });
     assert_eq!(connections, [0, 0, 0, 1]);

@@ -158,7 +158,12 @@ fn dial_first(
     address: SocketAddr,
     tls: Option<&PeerTls>,
 ) -> Result<(Dialled, Option<TlsSession>), DialError> {
-    let dialler = Dialler { ours: &identity(CLUSTER, 2), peer: ServerId(1), timeout: TIMEOUT, tls };
+    let dialler = Dialler {
+        ours: &identity(CLUSTER, 2),
+        peer: ServerId(1),
+        timeout: TIMEOUT,
+        security: &PeerSecurity { tls: tls.cloned(), ..PeerSecurity::default() },
+    };
     dialler.dial(&address.to_string(), None, &History::default())
 }
 

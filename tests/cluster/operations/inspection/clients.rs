@@ -134,3 +134,13 @@ fn filters_select_exactly_their_clients(cluster: &Cluster, admin: &mut Connectio
     expect(admin, &[(&format!("CLIENT KILL {address}"), "+OK")]);
     assert_closed(&mut bystander);
 }
+
+#[test]
+fn killing_a_user_closes_its_connections_to_all_servers() {
+    let cluster = Cluster::start(3);
+    let mut admin = Connection::open(&cluster.address(1));
+    assert_eq!(admin.call("ACL SETUSER shop on nopass ~* +@all"), "+OK");
+    let mut sessions = [1, 2, 3].map(|id| cluster.connect_as(id, "shop", "any"));
+    assert_eq!(admin.integer("CLIENT KILL USER shop"), 3);
+    sessions.iter_mut().for_each(assert_closed);
+}

@@ -21,7 +21,7 @@ use crate::transport::dial::{self, DialError};
 use crate::transport::frame::to_bytes;
 use crate::transport::handshake::HandshakeError;
 use crate::transport::handshake::inquiry::{self, Party, Request, Topic};
-use crate::transport::secure::{PeerTls, TlsFailure};
+use crate::transport::secure::{PeerSecurity, TlsFailure};
 
 const ROUND_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
 
@@ -30,7 +30,7 @@ const AFTER_LEADER: Duration = Duration::from_millis(100);
 
 pub struct Inquirers {
     ours: Party,
-    tls: Option<PeerTls>,
+    security: PeerSecurity,
     /// What a damaged server sends after each inquiry.
     pub former: Option<Former>,
     /// Where each target has last answered. Its inquirer holds the lock.
@@ -48,8 +48,8 @@ pub struct Replies {
 }
 
 impl Inquirers {
-    pub fn new(ours: Party, tls: Option<PeerTls>, former: Option<Former>) -> Inquirers {
-        Inquirers { ours, tls, former, last_addresses: BTreeMap::new() }
+    pub fn new(ours: Party, security: PeerSecurity, former: Option<Former>) -> Inquirers {
+        Inquirers { ours, security, former, last_addresses: BTreeMap::new() }
     }
 
     pub fn ask(&mut self, inquiry: &Inquiry, targets: Vec<Target>) -> Replies {
@@ -85,13 +85,13 @@ impl Inquirers {
         let (sender, mut body) = (self.ours.clone(), to_bytes(inquiry));
         body.extend(self.former.iter().flat_map(to_bytes));
         let request = Request { sender, receiver: target.place, topic: Topic::Bootstrap, body };
-        let tls = self.tls.clone();
+        let security = self.security.clone();
         let thread = thread::Builder::new().name(format!("inquirer-{}", target.place));
         // Without a thread there is no answer, and the next round tries again.
         drop(thread.spawn(move || {
             let Some(mut last_address) = last_address.try_lock() else { return };
-            let (name, tls) = (&target.address, tls.as_ref());
-            let result = dial::inquire(name, *last_address, &request, tls, ROUND_TIMEOUT);
+            let name = &target.address;
+            let result = dial::inquire(name, *last_address, &request, &security, ROUND_TIMEOUT);
             let result = result.inspect(|(address, _)| *last_address = Some(*address));
             drop(last_address);
             drop(results.send((target, decode(result)))); // the round may have ended

@@ -20,7 +20,6 @@ pub mod undecided;
 
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::sync::Arc;
 use std::{env, io};
 
 use self::rounds::Conclusion;
@@ -31,12 +30,10 @@ use crate::node::lifecycle::progress::Progress;
 use crate::node::lifecycle::{host_names, options, recovery, shutdown};
 use crate::node::logging::logger::{self, Logger};
 use crate::node::peers::addresses::{self, Listing};
-use crate::node::peers::peer_tls;
 use crate::node::peers::port::PeerPort;
 use crate::server::bootstrap::Mode;
 use crate::storage::directory::{DamagedDirectory, DataDirectory, DirectoryError, EmptyDirectory};
-use crate::transport::secure::PeerTls;
-use crate::transport::tls::TlsCredentials;
+use crate::transport::secure::PeerSecurity;
 
 /// What a server does if its data directory is empty or missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +51,7 @@ pub enum WhenEmpty {
 pub struct Start {
     pub config: ServerConfig,
     when_empty: WhenEmpty,
-    tls: Option<PeerTls>,
+    security: PeerSecurity,
     directory: Directory,
 }
 
@@ -73,11 +70,10 @@ enum Unnamed {
 pub fn open(
     config: &ServerConfig,
     when_empty: WhenEmpty,
-    credentials: Option<&Arc<TlsCredentials>>,
+    security: &PeerSecurity,
 ) -> Result<Start, ServeError> {
-    let tls = peer_tls(config, credentials);
     let config = &damage::resume(config)?;
-    let (config, directory) = match open_directory(config, when_empty, tls.as_ref()) {
+    let (config, directory) = match open_directory(config, when_empty, security) {
         Ok(opened) => opened,
         Err(error) => {
             (config.clone(), Directory::Unnamed(damage::accept(config, when_empty, error)?))
@@ -86,13 +82,13 @@ pub fn open(
     if when_empty != WhenEmpty::Refuse {
         host_names::wait_until_local(&config);
     }
-    Ok(Start { config, when_empty, tls, directory })
+    Ok(Start { config, when_empty, security: security.clone(), directory })
 }
 
 fn open_directory(
     config: &ServerConfig,
     when_empty: WhenEmpty,
-    tls: Option<&PeerTls>,
+    security: &PeerSecurity,
 ) -> Result<(ServerConfig, Directory), ServeError> {
     let initialized = |config: ServerConfig| -> Result<_, ServeError> {
         let directory = recovery::open_directory(&config)?;
@@ -111,7 +107,7 @@ fn open_directory(
     let mut directory = Unnamed::Empty(directory, mode);
     // `member add` or `member replace` may have given it addresses that the file lacks.
     if mode == Mode::Join && !host_names::are_configured(config) {
-        let conclusion = rounds::run(config, &mut directory, tls, None, &Progress::new(""))?;
+        let conclusion = rounds::run(config, &mut directory, security, None, &Progress::new(""))?;
         let (config, directory) = initialize(config, directory, conclusion)?;
         return Ok((config, Directory::Initialized(directory)));
     }
@@ -140,7 +136,7 @@ impl Start {
                 }
             },
         };
-        let conclusion = rounds::run(bound, &mut unnamed, self.tls.as_ref(), Some(port), progress)?;
+        let conclusion = rounds::run(bound, &mut unnamed, &self.security, Some(port), progress)?;
         progress.set_stage(stage);
         let (config, directory) = initialize(bound, unnamed, conclusion)?;
         if host_names::listen_addresses(&config) != host_names::listen_addresses(bound) {

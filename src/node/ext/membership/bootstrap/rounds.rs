@@ -23,7 +23,7 @@ use crate::raft::types::ServerId;
 use crate::server::bootstrap::{Answer, Decision, FoundingRecord, Mode, Setup, Target, Wait};
 use crate::storage::archive::names;
 use crate::transport::handshake::inquiry::Party;
-use crate::transport::secure::PeerTls;
+use crate::transport::secure::PeerSecurity;
 
 const ADMISSION_STAGE: &str = "waiting to be admitted by the leader";
 
@@ -45,7 +45,7 @@ pub(super) enum Conclusion {
 pub(super) fn run(
     config: &ServerConfig,
     directory: &mut Unnamed,
-    tls: Option<&PeerTls>,
+    security: &PeerSecurity,
     port: Option<&PeerPort>,
     progress: &Progress,
 ) -> Result<Conclusion, ServeError> {
@@ -54,7 +54,7 @@ pub(super) fn run(
     let ours = Party::new(&config.cluster, config.id);
     port.inspect(|it| it.serve_with(EmptyService { rule: Arc::clone(&rule), ours: ours.clone() }));
     let former = matches!(directory, Unnamed::Damaged(_)).then(|| damage::former(config));
-    let mut inquirers = Inquirers::new(ours, tls.cloned(), former);
+    let mut inquirers = Inquirers::new(ours, security.clone(), former);
     let may_found = matches!(directory, Unnamed::Empty(_, Mode::Bootstrap));
     loop {
         if let Some(conclusion) = decide(config, &rule, &mut inquirers, progress, may_found)? {

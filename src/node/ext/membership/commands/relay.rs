@@ -59,7 +59,8 @@ fn ask_leader(node: &Node, request: &MemberRequest) -> Result<Outcome, Reply> {
     }
     let inquiry = Relayed::inquiry(&node.config, &leader, Topic::Relay, request);
     let timeout = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
-    let problem = match dial::inquire(&leader.peer, None, &inquiry, node.peers.tls(), timeout) {
+    let problem = match dial::inquire(&leader.peer, None, &inquiry, node.peers.security(), timeout)
+    {
         Ok((_, answer)) => match postcard::from_bytes(&answer) {
             Ok(outcome) => return Ok(outcome),
             Err(error) => error.to_string(),

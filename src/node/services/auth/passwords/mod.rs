@@ -40,8 +40,8 @@ impl Digest {
 /// What a slow hash depends on, apart from the password.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Parameters {
-    iterations: u32,
-    salt: [u8; 16],
+    pub(super) iterations: u32,
+    pub(super) salt: [u8; 16],
 }
 
 impl Parameters {

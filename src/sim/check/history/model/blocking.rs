@@ -35,7 +35,7 @@ impl ReferenceModel {
         let Some(key) = keys.iter().find(|key| self.get(key).is_some()) else {
             return Ok(Reply::NullList);
         };
-        let popped = self.pop(pop, key, count.as_slice())?;
+        let popped = self.pop(pop, key, count.as_slice(), &Reply::Nothing)?;
         let key = Reply::Value(key.clone());
         Ok(Reply::List(match (&popped, popped.children()) {
             (Reply::Scored(_), [member, Reply::Value(score)]) => {

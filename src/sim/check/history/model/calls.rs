@@ -132,10 +132,14 @@ impl ReferenceModel {
             }
             (name, arguments) if name.starts_with('B') => self.pop_first(name, arguments),
             (name, arguments) if name.starts_with('X') => self.stream_call(name, arguments, seen),
-            (name @ ("LPOP" | "RPOP" | "ZPOPMIN" | "ZPOPMAX"), [key, count @ ..]) => {
-                self.pop(name, key, count)
+            (name @ ("LPOP" | "RPOP" | "SPOP" | "ZPOPMIN" | "ZPOPMAX"), [key, count @ ..]) => {
+                self.pop(name, key, count, seen)
             }
-            (name, [key, arguments @ ..]) => self.write(name, key, arguments, seen),
+            (name, [key, arguments @ ..]) => {
+                let outcome = self.write(name, key, arguments, seen)?;
+                self.discard_removed(name, key, arguments, &outcome);
+                Ok(outcome)
+            }
             (name, []) => unreachable!("the workload never sends {name}"),
         }
     }
@@ -166,6 +170,7 @@ impl ReferenceModel {
 
     /// Overwrites a key of any type, and its deadline.
     fn store(&mut self, key: &Bytes, value: Value) -> Reply {
+        self.discard_all(key);
         let len = value.len();
         if len == 0 {
             self.delete(key);

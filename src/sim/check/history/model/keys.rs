@@ -30,6 +30,7 @@ impl ReferenceModel {
         let source = std::mem::replace(&mut self.selected, database);
         let is_free = replace || self.get(new_key).is_none();
         if is_free {
+            self.discard_all(new_key);
             self.touch(new_key, Some((record.value, record.due)));
         }
         self.selected = source;
@@ -100,6 +101,7 @@ impl ReferenceModel {
         };
         if holds {
             self.touch(key, Some((record.value, Some(due))));
+            self.discard_expired();
         }
         flag(holds)
     }

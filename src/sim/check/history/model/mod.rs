@@ -43,6 +43,7 @@ use std::sync::Arc;
 use super::timeline::{Due, Timeline};
 use crate::config::limits::ONCE_REPLIES_MAX;
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Action, Proposal, RequestId, Statement, Watch};
@@ -59,6 +60,7 @@ type Versions = Vec<(u64, Option<Record>)>;
 #[derive(Clone, Debug, Default)]
 pub struct ReferenceModel {
     timeline: Timeline,
+    version: ClusterVersion,
     databases: BTreeMap<Database, BTreeMap<Bytes, Versions>>,
     /// The index of each database's last SWAPDB.
     swapped_at: BTreeMap<Database, u64>,
@@ -119,6 +121,12 @@ impl ReferenceModel {
         self.timeline.append(timestamp_ms);
         self.channels.published.clear();
         self.pop_id = None;
+        self.discard_expired();
+    }
+
+    /// Makes the last entry one that raises the cluster version.
+    pub(in crate::sim::check::history) fn raise_version(&mut self, version: ClusterVersion) {
+        self.version = self.version.max(version);
     }
 
     /// What the last entry has published.
@@ -129,6 +137,7 @@ impl ReferenceModel {
     /// Makes the last entry one that sets the time of day to log time plus `offset_ms`.
     pub fn set_time_offset(&mut self, offset_ms: i64) {
         self.timeline.set_offset(offset_ms);
+        self.discard_expired();
     }
 
     /// Whether the last entry's request is to be executed: it is not a duplicate, and not below its
@@ -231,6 +240,9 @@ impl ReferenceModel {
 
     /// Records that the last entry wrote this value and deadline, or deleted the key.
     fn touch(&mut self, key: &Bytes, left: Option<(Value, Option<Due>)>) {
+        if left.as_ref().is_some_and(|(value, _)| matches!(value, Value::String(_))) {
+            self.discard_all(key);
+        }
         let version = self.index();
         let record = left.map(|(value, due)| Record { value, version, due });
         let keys = self.databases.entry(self.selected).or_default();

@@ -5,6 +5,7 @@ use super::calls::{Typed, number};
 use super::choice::values_in;
 use super::{ReferenceModel, count};
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::since;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, RequestId};
@@ -33,15 +34,23 @@ impl ReferenceModel {
     }
 
     /// LPOP or the like. Its elements are held if the entry says so.
-    pub(super) fn pop(&mut self, pop: &str, key: &Bytes, count: &[Bytes]) -> Typed<Reply> {
+    pub(super) fn pop(
+        &mut self,
+        pop: &str,
+        key: &Bytes,
+        count: &[Bytes],
+        seen: &Reply,
+    ) -> Typed<Reply> {
         let due = self.get(key).and_then(|record| record.due);
-        let popped = self.write(pop, key, count, &Reply::Nothing)?;
+        let popped = self.write(pop, key, count, seen)?;
         let mut arguments: Vec<Bytes> = values_in(&popped).cloned().collect();
         let Some(id) = self.pop_id.filter(|_| !arguments.is_empty()) else { return Ok(popped) };
         arguments.reverse();
         let undo = match pop {
             "LPOP" => ("LPUSH", arguments),
             "RPOP" => ("RPUSH", arguments),
+            "SPOP" if self.version < since::HELD_SET_POPS => return Ok(popped),
+            "SPOP" => ("SADD", arguments),
             _ => ("ZADD", [vec!["NX".into()], arguments].concat()),
         };
         self.held.push(Held { id, database: self.selected, key: key.clone(), due, undo });
@@ -57,6 +66,8 @@ impl ReferenceModel {
         let ids: Vec<PopId> = words.chunks(3).map(id).collect();
         if verb == b"CONFIRM" {
             self.confirm(&ids);
+        }
+        if verb != b"RETURN" {
             return Reply::Ok;
         }
         let pops: Vec<Held> = self.held.extract_if(.., |it| ids.contains(&it.id)).collect();
@@ -67,6 +78,67 @@ impl ReferenceModel {
             *(if self.undo(pop) { &mut returned } else { &mut dropped }) += elements;
         }
         Reply::List(vec![count(returned), count(dropped)])
+    }
+
+    /// Discards the held elements of `key` that the command `undo` would put back, if chosen.
+    fn discard(&mut self, key: &Bytes, is_removed: impl Fn(&str, &Bytes) -> bool) {
+        if self.version < since::DISCARDED_POPS {
+            return;
+        }
+        for pop in self.held.iter_mut().filter(|it| it.database == self.selected && it.key == *key)
+        {
+            let (undo, words) = &mut pop.undo;
+            // ZADD has an option, and then a score before each member.
+            let (options, width) = if *undo == "ZADD" { (1, 2) } else { (0, 1) };
+            let elements = words.split_off(options);
+            let kept = elements.chunks(width).filter(|it| !is_removed(undo, &it[width - 1]));
+            words.extend(kept.flatten().cloned());
+            if words.len() == options {
+                words.clear();
+            }
+        }
+        self.held.retain(|pop| !pop.undo.1.is_empty());
+    }
+
+    /// The key is deleted or overwritten.
+    pub(super) fn discard_all(&mut self, key: &Bytes) {
+        self.discard(key, |_, _| true);
+    }
+
+    /// Call it after a command on one collection.
+    pub(super) fn discard_removed(
+        &mut self,
+        name: &str,
+        key: &Bytes,
+        words: &[Bytes],
+        got: &Reply,
+    ) {
+        match (name, words) {
+            ("SREM", _) => self.discard(key, |undo, it| undo == "SADD" && words.contains(it)),
+            ("ZREM", _) => self.discard(key, |undo, it| undo == "ZADD" && words.contains(it)),
+            ("LREM", [limit, element])
+                if number(limit) == 0 || *got != Reply::Integer(number(limit).abs()) =>
+            {
+                self.discard(key, |undo, it| undo.ends_with("PUSH") && it == element);
+            }
+            ("ZREMRANGEBYRANK", [start, stop]) if (number(start), number(stop)) == (0, -1) => {
+                self.discard(key, |undo, _| undo == "ZADD");
+            }
+            _ => {}
+        }
+    }
+
+    /// A key that expires takes its held elements with it.
+    pub(super) fn discard_expired(&mut self) {
+        if self.version >= since::DISCARDED_POPS {
+            let mut held = std::mem::take(&mut self.held);
+            held.retain(|pop| {
+                let view = self.view(pop.database, self.index());
+                let was_left = view.versions(&pop.key).last().is_some_and(|it| it.1.is_some());
+                !was_left || view.get(&pop.key).is_some()
+            });
+            self.held = held;
+        }
     }
 
     fn confirm(&mut self, ids: &[PopId]) {

@@ -46,6 +46,7 @@ impl ReferenceModel {
             },
             Command::Increment { key, delta } => self.increment(key, *delta),
             Command::Delete { keys } => {
+                keys.iter().for_each(|key| self.discard_all(key));
                 count(keys.iter().filter(|key| self.delete(key).is_some()).count())
             }
             Command::GetAndDelete { key } => value_of(self.delete(key).as_ref()),
