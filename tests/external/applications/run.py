@@ -29,7 +29,6 @@ LIBRARIES = harness.TARGET / "applications"
 WORKLOADS = {it.stem: it for it in sorted(HERE.glob("workloads/*.*")) if it.stem != "support"}
 WITH_SENTINEL = ["bullmq_tasks", "celery_tasks", "sidekiq_jobs"]
 PROGRAMS = {".py": LIBRARIES / "python/bin/python", ".js": "node", ".rb": "ruby"}
-SETTINGS = "[redis]\nredeliver_pops = true"
 KILL_INTERVAL_SECONDS = 3
 KILLS_MIN = 5
 
@@ -112,7 +111,7 @@ def leader_of(cluster):
 
 def run_together(names, jobs):
     """Those that do not use Sentinel connect to a follower."""
-    with harness.Cluster(3, SETTINGS) as cluster, contextlib.ExitStack() as stack:
+    with harness.Cluster(3) as cluster, contextlib.ExitStack() as stack:
         leader = cluster.ports[leader_of(cluster)]
         ports = sorted(cluster.ports, key=lambda port: port == leader)
         workloads = [stack.enter_context(Workload(name, ports, jobs)) for name in names]
@@ -122,7 +121,7 @@ def run_together(names, jobs):
 def run_with_kills(name, jobs):
     """Two kills in three are of the leader."""
     with (
-        harness.Cluster(3, SETTINGS) as cluster,
+        harness.Cluster(3) as cluster,
         Workload(name, cluster.ports, jobs, True) as workload,
     ):
         for kills in itertools.count():

@@ -36,9 +36,8 @@ class Cluster(Servers):
 
     def settings(self, mode):
         text = "[teaching]\nfaults = true\n"
-        text += manual.block("applications", "redeliver_pops")
         if mode == "cluster":
-            text += "cluster_mode = true\n"
+            text += "[redis]\ncluster_mode = true\n"
         if mode == "tls":
             text += '[tls]\n[auth]\npassword_file = "password"\n'
         return text

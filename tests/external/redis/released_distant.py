@@ -62,7 +62,7 @@ def upload(client, mib):
 def distant_seconds(program, memory_mib):
     cluster = servers.Cluster(1, program=program, memory_mib=memory_mib)
     [port] = cluster.ports
-    cluster.launcher += ["env", f"RAFT_SERVER_CLIENT_LISTEN=0.0.0.0:{port}"]
+    cluster.launcher += ["env", "RAFT_NO_PASSWORD=yes", f"RAFT_SERVER_CLIENT_LISTEN=0.0.0.0:{port}"]
     with cluster:
         pool = [servers.Client(port) for _ in range(IDLE_CONNECTIONS)]
         for client in pool:

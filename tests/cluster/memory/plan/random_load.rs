@@ -54,7 +54,8 @@ fn small_servers_survive_random_loads_and_a_restart() {
 fn run(seed: u64, cap_mib: usize, duration: Duration) {
     let mut random = Rng::with_seed(seed);
     let listeners: Vec<Listener> = Listener::ALL.into_iter().filter(|_| random.bool()).collect();
-    let (redelivery, pauses) = (format!("redeliver_pops = {}", random.bool()), random.bool());
+    let setting = if random.bool() { "true" } else { "'on_failure'" };
+    let (redelivery, pauses) = (format!("redeliver_pops = {setting}"), random.bool());
     println!("RAFT_TEST_SEED={seed} RAFT_TEST_CAP_MIB={cap_mib}: {redelivery}, {listeners:?}");
     let start = Instant::now();
     let step = |what: &str| println!("{:.1?}: {what}", start.elapsed());
