@@ -11,9 +11,8 @@ const EXEMPT: [&str; 5] = [
     "src/kv/snapshot",
 ];
 
-/// The starts of lines that decide nothing at run time: the simulator's list of old binaries, and
-/// an assertion of the build.
-const EXEMPT_LINES: [&str; 2] = ["const RELEASED:", "const _: () = assert!("];
+/// The starts of lines that decide nothing at run time: an assertion of the build.
+const EXEMPT_LINES: [&str; 1] = ["const _: () = assert!("];
 
 /// Whether the line tests for a version by its number. Passing a version to a function such as
 /// `log_has_version` is a test too. Version 1 and the latest may be used as values: for the start

@@ -30,7 +30,7 @@ pub enum UserChange {
     /// Makes `default` a user with all rights and only this password → `Done`, or `Nothing` if a
     /// recent reset had the same salt. A server that crashes may submit its reset twice.
     ResetDefault(PasswordHash),
-    /// Gives the cluster its [`PeerSecret`] → `Done`, or `Nothing` if it has one.
+    /// Gives the cluster its secret → `Done`, or `Nothing` if it has one.
     PeerSecret(Secret),
     /// Every member has stored that secret → `Done`, or `Nothing` if there is none.
     DemandPeerSecret,

@@ -38,7 +38,7 @@ use super::spawner::Spawner;
 use super::start::assemble;
 use super::threads::client_poller::Poller;
 use super::threads::{client_acceptor, client_timer, ticker};
-use crate::config::RedeliverPops;
+pub use crate::config::RedeliverPops;
 use crate::config::ServerConfig;
 use crate::config::memory::MemoryPlan;
 use crate::kv::StateMachine;

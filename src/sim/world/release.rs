@@ -21,8 +21,7 @@ use crate::transport::frame::to_bytes;
 
 /// The versions that commits cca7477, 634a16ca, 89a98741 and 1a60eddc support. Each table has a
 /// column for each of them.
-const RELEASED: [ClusterVersion; 4] =
-    [ClusterVersion::V1, ClusterVersion::V6, ClusterVersion::V7, ClusterVersion::V8];
+const RELEASED: [u32; 4] = [1, 6, 7, 8];
 
 /// How many variants of an enum each release knows.
 type Variants = [u8; 4];
@@ -87,7 +86,7 @@ impl Release {
     }
 
     pub(super) fn version(self) -> ClusterVersion {
-        RELEASED[self.0]
+        ClusterVersion(RELEASED[self.0])
     }
 
     pub(super) fn has_removal_notices(self) -> bool {

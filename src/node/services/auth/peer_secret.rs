@@ -1,4 +1,4 @@
-//! Gives the cluster the secret with which its servers [recognize](crate::transport::handshake::proof)
+//! Gives the cluster the secret that its servers [prove](crate::transport::handshake::proof) to
 //! each other, and gives the peer port this server's keys.
 //!
 //! Every cluster gets a secret, so that a server which is down when the first password is set can
