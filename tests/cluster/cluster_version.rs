@@ -39,7 +39,7 @@ fn the_version_waits_for_a_member_that_has_never_run() {
     for id in 1..=3 {
         wait_for("the version rises, and older binaries are kept out", REPLY_TIMEOUT, || {
             let is_raised = last_status_line(&cluster, id) == "cluster version 9";
-            (is_raised && directory_format(&cluster, id) == 9).then_some(())
+            (is_raised && directory_format(&cluster, id) == 10).then_some(())
         });
     }
     assert_eq!(client.request("TIME").len(), 3, "a list of seconds and microseconds");

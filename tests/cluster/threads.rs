@@ -61,6 +61,8 @@ fn start_with_large_stacks() -> (Cluster, Connection) {
     command.env("RUST_MIN_STACK", (64 << 20).to_string());
     cluster.spawn(1, command);
     cluster.wait_until_settled();
+    // The library frees the stack of the last thread that has ended only when another one ends.
+    cluster.status(1).expect("it answers");
     let mut client = Connection::open(&cluster.address(1));
     assert_eq!(client.call("PING"), "+PONG");
     // The reader can answer before the writer has mapped what a new thread needs. The writer has no
