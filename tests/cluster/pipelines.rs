@@ -269,7 +269,10 @@ fn a_batch_that_is_sent_and_closed_runs_to_its_end_and_pops_nothing() {
         ["LLEN jobs", "GET transactions", "EXISTS first door"].map(|it| observer.retry(it));
     assert_eq!(replies, [":3600", "+2", ":2"]);
 
-    // As in Redis, nothing is executed behind a command that has blocked.
-    Connection::open(&cluster.address(1)).send("BLPOP nothing 0\nSET a 1\nGET a\nSET b 1\n");
+    // As in Redis, nothing is executed behind a command that blocks.
+    let pushes = "RPUSH jobs job\n".repeat(300);
+    Connection::open(&cluster.address(1))
+        .send(&format!("{pushes}BLPOP nothing 0\nDEL jobs\nGET a\nSET b 1\n"));
     cluster.wait_for_log(1, "at least 2 writes that it had sent were not executed");
+    assert_eq!(observer.retry("LLEN jobs"), ":3900");
 }

@@ -29,10 +29,8 @@ DRIVERS = {
 # src/docs/use/redis.md lists these.
 DIFFERENCES = {
     "a_batch_that_takes_something": {
-        name: (JOBS, ["job"], 0) for name in ["LPOP", "SPOP", "LMOVE", "SET", "EVAL", "EXEC"]
+        name: (JOBS, ["job"], 1) for name in ["LPOP", "SPOP", "BLPOP", "EXEC"]
     },
-    "an_entry_that_is_deleted_at_once": None,
-    "an_element_that_is_deleted_at_once": None,
 }
 
 
@@ -103,6 +101,7 @@ def a_batch_that_takes_something(session):
     for commands in [
         [("LPOP", "other")],
         [("SPOP", "set")],
+        [("BLPOP", "other", 0)],
         [("LMOVE", "other", "taken", "LEFT", "LEFT")],
         [("SET", "lock", "me", "NX", "PX", 60000)],
         [("EVAL", "return redis.call('lpop', KEYS[1])", 1, "other")],
@@ -226,8 +225,10 @@ def differing(expected, found):
 def main():
     with servers.redis(program=current.server()) as port:
         expected = {program.__name__: run(program, port) for program in PROGRAMS}
-    failures = sum(expected[name] == result for name, result in DIFFERENCES.items())
-    expected |= DIFFERENCES
+    failures = 0
+    for name, cases in DIFFERENCES.items():
+        failures += sum(expected[name][case] == result for case, result in cases.items())
+        expected[name] |= cases
     for number, (driver, (settings, idle_count)) in enumerate(DRIVERS.items()):
         with servers.Cluster(3, settings) as cluster:
             port = cluster.ports[number % 3]

@@ -2,7 +2,7 @@
 //!
 //! The writes that have arrived are still executed, in order, as in Redis. Replies are discarded,
 //! so reads are left out. So are pops, LOCK and blocking commands, because nobody would get what
-//! they take. Only a command that is already blocked ends the connection, again as in Redis.
+//! they take. Only a command that blocks ends the connection, again as in Redis.
 
 use std::io::ErrorKind;
 
@@ -47,8 +47,8 @@ impl Connection {
         // After CLIENT REPLY OFF, a pop is meant to drop its element.
         let takes =
             |it: &Statement| it.pops() && protocol != Protocol::Silence || it.action.takes_lock();
-        let is_skipped = blocking_call(request).is_some()
-            || match request {
+        let is_skipped = blocking_call(request).is_none()
+            && match request {
                 ClientRequest::Read(_) | ClientRequest::StaleRead(_) => true,
                 ClientRequest::Write(Proposal::Single(statement)) => takes(statement),
                 ClientRequest::Write(Proposal::Transaction { statements, .. }) => {

@@ -39,7 +39,6 @@ impl Connection {
             None => return Some(DriverAction::Read { deadline: None }),
         };
         let authorized = match self.pipeline_refusal() {
-            _ if self.disconnect.is_client_gone => Err(Reply::NullList),
             Some(refusal) => Err(refusal),
             None => self.authorize_wait(&Action::Call(call.call().clone())),
         };
@@ -66,7 +65,9 @@ impl Connection {
     ) -> Option<(Slot, u64, Annotations)> {
         self.meter().set_time(now);
         let (slot, lock) = self.with_wait(|wait, _| wait.begin_request(request, now))?;
-        let authorized = match self.disconnect.is_client_gone {
+        // For a client that has gone, the wait only finds out whether the command blocks.
+        let takes = matches!(&request.action, Action::Call(call) if call.writes());
+        let authorized = match self.disconnect.is_client_gone && takes {
             true => Err(Reply::NullList),
             false => self.authorize_wait(lock.as_ref().unwrap_or(&request.action)),
         };

@@ -160,7 +160,9 @@ fn admit(client: &Client, request: WaiterRequest) -> Option<Submission> {
     let is_irrevocable = request.writes() && !request.statement.pops(); // like BLMOVE
     client.with_connection(|connection| {
         let received_at = connection.last_input().filter(|_| is_irrevocable);
-        connection.with_wait(|wait, _| wait.block_if_delayed(received_at, now));
+        if !connection.disconnect.is_client_gone {
+            connection.with_wait(|wait, _| wait.block_if_delayed(received_at, now));
+        }
     });
     disconnects::abort_if_waiter_is_gone(client);
     let may_be_gone = request.statement.pops() && disconnects::may_be_gone(client);
