@@ -28,30 +28,33 @@ fn what_openssl_writes_is_read_or_refused_with_its_cause() {
     cluster.enable_tls("");
     shell(&cluster, "cp server-1.pem c; cp server-1.key k");
     let (usable, pass) = ("valid until", "-passout pass:secret");
-    for (line, file, words) in [
-        ("x509 -in c -outform der", "pem", usable),
-        ("x509 -in c -text", "pem", usable),
-        ("ec -in k -outform der", "key", usable),
-        ("pkcs8 -topk8 -nocrypt -in k -outform der", "key", usable),
-        ("genpkey -algorithm rsa -outform der", "key", "not the key of"),
-        ("genpkey -algorithm ed25519 -outform der", "key", "not the key of"),
-        (&format!("pkcs8 -topk8 -in k {pass}"), "key", "passphrase"),
-        (&format!("pkcs8 -topk8 -in k {pass} -outform der"), "key", "passphrase"),
-        (&format!("ec -in k -aes256 {pass}"), "key", "passphrase"),
-        (&format!("pkcs12 -export -in c -inkey k {pass}"), "pem", "PKCS#12"),
-        (&format!("pkcs12 -export -in c -inkey k {pass}"), "key", "PKCS#12"),
-        ("crl2pkcs7 -nocrl -certfile c", "pem", "PKCS#7"),
-        ("crl2pkcs7 -nocrl -certfile c -outform der", "pem", "PKCS#7"),
-        ("req -new -key k -subj /CN=a -outform der", "pem", "certificate request"),
-        ("x509 -in c -trustout -addtrust serverAuth", "pem", "trust settings"),
-        ("pkey -in k -pubout -outform der", "key", "a public key"),
-        ("base64 -A -in k", "key", "base64 -d"),
+    let (x509, pkey) = ("openssl x509 -inform der", "openssl pkey -inform der");
+    let pkcs12 = "openssl pkcs12 -nodes";
+    // Each case has the words of the message, and the advised command that converts the file.
+    for (line, file, words, advice) in [
+        ("x509 -in c -text", "pem", usable, None),
+        ("genpkey -algorithm ed25519", "key", "not the key of", None),
+        ("x509 -in c -outform der", "pem", "PEM", Some(x509)),
+        ("ec -in k -outform der", "key", "PEM", Some(pkey)),
+        ("pkcs8 -topk8 -nocrypt -in k -outform der", "key", "PEM", Some(pkey)),
+        (&format!("pkcs8 -topk8 -in k {pass}"), "key", "passphrase", Some("openssl pkey")),
+        (&format!("pkcs8 -topk8 -in k {pass} -outform der"), "key", "PEM", Some(pkey)),
+        (&format!("ec -in k -aes256 {pass}"), "key", "passphrase", Some("openssl pkey")),
+        (&format!("pkcs12 -export -in c -inkey k {pass}"), "pem", "PKCS#12", Some(pkcs12)),
+        (&format!("pkcs12 -export -in c -inkey k {pass}"), "key", "PKCS#12", Some(pkcs12)),
+        ("crl2pkcs7 -nocrl -certfile c", "pem", "no certificate in PEM form", None),
+        ("crl2pkcs7 -nocrl -certfile c -outform der", "pem", "it is binary", None),
+        ("req -new -key k -subj /CN=a", "pem", "no certificate in PEM form", None),
+        ("x509 -in c -trustout -addtrust serverAuth", "pem", "no certificate in PEM form", None),
+        ("pkey -in k -pubout", "key", "no private key in PEM form", None),
+        ("base64 -A -in k", "key", "no private key in PEM form", None),
     ] {
         shell(&cluster, "cp c server-1.pem; cp k server-1.key");
         shell(&cluster, &format!("openssl {line} > server-1.{file}"));
         let output = text(&check(&cluster).output().expect("start the binary"));
         assert!(output.contains(words), "{line}: {output}");
-        if let Some(advice) = output.split('`').nth(1) {
+        if let Some(advice) = advice {
+            assert!(output.contains(&format!("`{advice}`")), "{line}: {output}");
             let answer = if line.contains(pass) { "-passin pass:secret" } else { "" };
             shell(&cluster, &format!("{advice} {answer} < server-1.{file} > converted"));
             shell(&cluster, &format!("mv converted server-1.{file}"));

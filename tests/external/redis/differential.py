@@ -8,6 +8,7 @@ after all servers have been killed and have restarted from a snapshot and their 
 import argparse
 import random
 import sys
+import urllib.request
 
 import current
 import servers
@@ -113,6 +114,11 @@ def check_seed(seed, length, redis_port, port):
     return compare_replies(commands, expected, found) or compare_states(redis_port, port)
 
 
+def holds_no_pops(http_port):
+    with urllib.request.urlopen(f"http://127.0.0.1:{http_port}/metrics") as response:
+        return b"\nraft_server_pops_held 0\n" in response.read()
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seed", type=int, default=1, help="the first seed")
@@ -120,12 +126,15 @@ def main():
     parser.add_argument("--commands", type=int, default=3000, help="commands per seed")
     arguments = parser.parse_args()
     failures = 0
-    with servers.redis(program=current.server()) as redis_port, servers.Cluster(3) as cluster:
+    cluster = servers.Cluster(3, has_http=True)
+    with servers.redis(program=current.server()) as redis_port, cluster:
         for seed in range(arguments.seed, arguments.seed + arguments.seeds):
             difference = check_seed(seed, arguments.commands, redis_port, cluster.ports[seed % 3])
             if difference:
                 failures += 1
                 print(f"FAILED  seed {seed}, {difference}", flush=True)
+        # A kill repeats the pops that have not been confirmed yet.
+        assert servers.wait_for(lambda: all(map(holds_no_pops, cluster.http_ports)), 5)
         cluster.kill_all()
         cluster.start_all()
         for port in cluster.ports:

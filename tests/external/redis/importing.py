@@ -428,6 +428,11 @@ class Files(unittest.TestCase):
         self.assertNotIn("warning", message)
         self.ours.call("FLUSHALL")
 
+    def assert_is_outdated(self, file):
+        code, report, _ = run_import(file, self.cluster)
+        self.assertEqual(code, 12, report)
+        self.assertIn("is newer than", json.dumps(report))
+
     def test_an_append_only_directory_is_imported_only_if_its_base_is_complete(self):
         data = self.directory / "appendonlydir"
         with self.rewritten_redis() as source:
@@ -446,11 +451,11 @@ class Files(unittest.TestCase):
         increment.unlink()
         self.assertIn("is missing", self.refusal(data))
         os.utime(self.directory / "dump.rdb", (0, 0))
-        self.assertIn("is newer than", run_import(self.directory / "dump.rdb", self.cluster)[2])
+        self.assert_is_outdated(self.directory / "dump.rdb")
         copied_at = base.stat().st_mtime + 3600
         for file in (*data.iterdir(), self.directory / "dump.rdb"):
             os.utime(file, (copied_at, copied_at))
-        self.assertIn("is newer than", run_import(self.directory / "dump.rdb", self.cluster)[2])
+        self.assert_is_outdated(self.directory / "dump.rdb")
         self.assertIn("name its appendonlydir", run_import(self.directory, self.cluster)[2])
 
     def test_a_single_append_only_file_is_imported_only_without_commands(self):

@@ -116,9 +116,10 @@ def binary():
     return str(TARGET / "debug" / "raft-server")
 
 
-def free_server_ports(size):
-    ports = free_ports(2 * size)
-    return [{"client": ports.pop(), "peer": ports.pop()} for _ in range(size)]
+def free_server_ports(size, has_http=False):
+    names = ["client", "peer", "http"] if has_http else ["client", "peer"]
+    ports = free_ports(len(names) * size)
+    return [{name: ports.pop() for name in names} for _ in range(size)]
 
 
 class Servers:
@@ -170,9 +171,10 @@ class Servers:
 class Cluster(Servers):
     """Running servers in a temporary directory. `ports` are their client ports."""
 
-    def __init__(self, size, settings="", program=None, memory_mib=None):
-        self.directory, ports = tempfile.TemporaryDirectory(), free_server_ports(size)
+    def __init__(self, size, settings="", program=None, memory_mib=None, has_http=False):
+        self.directory, ports = tempfile.TemporaryDirectory(), free_server_ports(size, has_http)
         self.ports = [it["client"] for it in ports]
+        self.http_ports = [it["http"] for it in ports if has_http]
         super().__init__(program or binary(), self.directory.name, "redis", ports, settings)
         if memory_mib:
             # A server subtracts 64 MiB from this limit, for the stacks of its threads.
