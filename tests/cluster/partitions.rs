@@ -98,7 +98,9 @@ impl Network {
             (client, format!("{}:7101", host(id)), Some(self.namespace(id)))
         };
         let cluster = Cluster::prepare_at((1..=self.servers).map(place).collect());
-        cluster.set("auth", "no_password = true");
+        if !secure() {
+            cluster.set("auth", "no_password = true");
+        }
         for id in 1..=self.servers {
             cluster.init(id);
             cluster.serve(id);

@@ -98,6 +98,8 @@ pub struct Application {
     token: Cell<u64>,
     writes_at_risk: RefCell<Vec<RangeInclusive<usize>>>,
     deliveries_at_risk: RefCell<Vec<RangeInclusive<usize>>>,
+    /// Each of these jobs may return once, because a server failed at about the time of its pop.
+    unconfirmed_jobs: RefCell<Vec<usize>>,
 }
 
 impl Application {
@@ -125,6 +127,7 @@ impl Application {
             token: Cell::new(0),
             writes_at_risk: RefCell::default(),
             deliveries_at_risk: RefCell::default(),
+            unconfirmed_jobs: RefCell::default(),
         };
         application.lock_with_higher_token();
         application.wait_for_progress();
@@ -164,6 +167,14 @@ impl Application {
         self.deliveries_at_risk.borrow_mut().push(since.deliveries..=self.worker.count());
     }
 
+    /// `failure` kills a server, or stops a majority. That can repeat the pops of its last moments.
+    pub fn allow_last_jobs_to_return(&self, failure: impl FnOnce()) {
+        let last_job = || self.worker.results.lock().iter().map(|it| it.job).max().expect("a job");
+        let first = last_job().saturating_sub(1);
+        failure();
+        self.unconfirmed_jobs.borrow_mut().extend(first..=last_job() + 1);
+    }
+
     pub fn wait_for_progress(&self) {
         self.writer.wait_for_progress("the writer");
         self.holder.wait_for_progress("the holder");
@@ -194,12 +205,22 @@ impl Application {
     /// The jobs are numbered in the order of the queue.
     fn check_jobs(&self) {
         let (deliveries, at_risk) = (self.worker.results.lock(), self.deliveries_at_risk.borrow());
-        for (position, pair) in deliveries.windows(2).enumerate() {
+        let mut unconfirmed = self.unconfirmed_jobs.borrow().clone();
+        // The position of the last delivery that was not a return, and the interruptions since.
+        let (mut position, mut interruptions) = (0, 0);
+        for (next, delivery) in deliveries.iter().enumerate().skip(1) {
+            let pair = [&deliveries[position], delivery];
+            interruptions += delivery.interruptions;
+            let returned = unconfirmed.iter().position(|job| *job == delivery.job);
+            if let Some(returned) = returned.filter(|_| delivery.job <= pair[0].job) {
+                unconfirmed.remove(returned);
+                continue;
+            }
             let rollback = at_risk.iter().find(|range| range.contains(&position));
             let last_safe = rollback.map_or(position, |range| range.start() - 1);
-            assert!(pair[1].job > deliveries[last_safe].job, "a job is repeated: {pair:?}");
-            let job_max = pair[0].job + 1 + pair[1].interruptions;
-            assert!(pair[1].job <= job_max, "a job is lost: {pair:?}");
+            assert!(delivery.job > deliveries[last_safe].job, "a job is repeated: {pair:?}");
+            assert!(delivery.job <= pair[0].job + 1 + interruptions, "a job is lost: {pair:?}");
+            (position, interruptions) = (next, 0);
         }
     }
 }

@@ -19,7 +19,7 @@ fn skip_an_entry(site: &Site) {
     ALL.into_iter().for_each(|host| assert_eq!(site.ask(host, "GET fatal"), "write"));
     // Each server has synced the entry once it has applied a later one and is ready.
     site.assert_serves(&ALL);
-    ALL.into_iter().for_each(|host| site.processes.kill(host));
+    site.kill_all();
     let dump = runbook.inline("log dump").replace("DIR", &Site::data(1));
     let line = site.run(1, &format!("{dump} | grep 'SET fatal'"));
     let entry = line.split_whitespace().find(|word| word.contains("@T")).expect("its id");
@@ -39,7 +39,7 @@ fn rebuild_from_a_survivor(site: &Site) {
     // A read makes the survivor catch up with all writes so far.
     assert_eq!(site.ask(1, "GET write:0"), "0");
     (2..=3).for_each(|host| site.lose_disk(host));
-    site.stop(1);
+    site.application().allow_last_jobs_to_return(|| site.stop(1));
     site.application().allow_lost_writes(on_survivor);
     site.application().allow_repeated_jobs(on_survivor);
     let verify = runbook.inline("log verify").replace("DIR", &Site::data(1));

@@ -94,7 +94,22 @@ impl Site {
     }
 
     pub fn stop_all(&self) {
-        ALL.into_iter().for_each(|host| self.stop(host));
+        self.fail(|| ALL.into_iter().for_each(|host| self.stop(host)));
+    }
+
+    pub fn kill_all(&self) {
+        self.fail(|| ALL.into_iter().for_each(|host| self.processes.kill(host)));
+    }
+
+    pub fn lose_disk(&self, host: usize) {
+        self.fail(|| self.hosts.lose_disk(host));
+    }
+
+    fn fail(&self, failure: impl FnOnce()) {
+        match self.application.get() {
+            Some(application) => application.allow_last_jobs_to_return(failure),
+            None => failure(),
+        }
     }
 
     /// Copies what a host needs, and nothing else, from host 1.
