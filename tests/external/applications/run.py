@@ -128,9 +128,9 @@ def run_with_kills(name, jobs):
             if workload.has_ended(KILL_INTERVAL_SECONDS):
                 break
             cluster.restart((leader_of(cluster) + (kills % 3 == 2)) % 3, down_seconds=0.5)
-        if kills < KILLS_MIN:
-            print(f"FAILED  {name} has ended after only {kills} kills")
-        return workload.report(f"with {jobs} jobs and {kills} kills") and kills >= KILLS_MIN
+        has_passed = workload.report(f"with {jobs} jobs and {kills} kills")
+    # A fast machine finishes the jobs before enough kills, and so needs more of them.
+    return has_passed and (kills >= KILLS_MIN or run_with_kills(name, 2 * jobs))
 
 
 def main():
