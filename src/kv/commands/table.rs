@@ -216,12 +216,8 @@ impl Call {
     pub(crate) fn drains(&self) -> bool {
         let has = |flag| self.spec().has(flag);
         has(Flag::MovesData)
-            || self.subscribes()
+            || has(Flag::EditsSubscriptions) && *self.arguments[2] == *b"ADD"
             || has(Flag::Sorts) && self.writes() && self.keys().count() == 1 // without STORE
-    }
-
-    pub(crate) fn subscribes(&self) -> bool {
-        self.spec().has(Flag::EditsSubscriptions) && *self.arguments[2] == *b"ADD"
     }
 
     /// Whether the outcome may depend on keys that are not among the arguments.

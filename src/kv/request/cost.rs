@@ -64,8 +64,6 @@ pub struct Cost {
     pub(crate) kind: WorkKind,
     /// It only renews a lease.
     pub(crate) is_renewal: bool,
-    /// It adds subscriptions.
-    pub(crate) is_subscription: bool,
 }
 
 impl Cost {
@@ -111,7 +109,6 @@ impl Cost {
             values_returned,
             kind,
             is_renewal,
-            is_subscription: matches!(action, Action::Call(it) if it.subscribes()),
         }
     }
 

@@ -8,8 +8,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use rustix::net::{RecvFlags, recv};
-
 use crate::transport::socket::{
     has_input, is_local, is_read_closed, receive_at_most_nonblocking, receive_nonblocking,
     send_nonblocking,
@@ -154,18 +152,6 @@ impl ClientSocket {
             Stream::Tcp(tcp) => self.has_buffered_input() || has_input(tcp),
             Stream::Simulated(socket) => socket.has_input(),
         }
-    }
-
-    /// The start of the unread bytes of a connection without TLS. It is empty after a failure,
-    /// because a peek would clear the socket's error.
-    pub fn peek<'a>(&self, buffer: &'a mut [u8]) -> &'a [u8] {
-        let bytes = match &self.stream {
-            Stream::Tcp(tcp) if !is_read_closed(tcp) => {
-                recv(tcp, &mut *buffer, RecvFlags::PEEK | RecvFlags::DONTWAIT).map_or(0, |it| it.0)
-            }
-            _ => 0,
-        };
-        &buffer[..bytes]
     }
 
     /// Whether the client has stopped sending, or the socket has failed.

@@ -28,7 +28,7 @@ use crate::node::client::{
 };
 use crate::node::context::Node;
 use crate::node::error::ServeError;
-use crate::node::ext::pubsub::arrival_order::{Follows, HeldPublishers, await_earlier_input};
+use crate::node::ext::pubsub::arrival_order::HeldPublishers;
 use crate::node::spawner::Spawner;
 use crate::node::{clock, fast_path};
 use crate::server::gateway::ClientId;
@@ -313,10 +313,6 @@ impl Poller {
     }
 
     fn submit(&mut self, node: &Node, now: Instant) {
-        // ext::pubsub
-        if !self.requests.is_empty() && node.pubsub.status.was_used.load(Relaxed) {
-            await_earlier_input(&node.clients, Follows::Subscriptions, |it| !it.is_polled());
-        }
         node.pollers.collect(&mut self.requests, now);
         client_driver::submit(node, &mut self.requests); // those that the batch has not taken
         if node.pollers.batch_due_in(&self.queue, clock::now) == Some(Duration::ZERO) {
@@ -342,8 +338,7 @@ impl Poller {
         if entry.next == Next::Close {
             return self.close(node, id);
         }
-        let has_requests = requests.len() > earlier_requests;
-        if has_requests && report.follows != Follows::Nothing && node.pollers.are_several() {
+        if report.is_publishing && node.pollers.are_several() {
             entry.is_held = true;
             let requests = requests.split_off(earlier_requests);
             self.publishers.hold(&node.pollers, &self.queue, id, requests);

@@ -85,10 +85,8 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups, buffer: Vec<u8
         let now = Instant::now();
         let (next, report) =
             client_driver::advance(node, client, &mut received, now, &mut requests);
-        // ext::pubsub
-        client.turns.end_parsing(report.is_subscribing);
-        if !requests.is_empty() {
-            await_earlier_input(&node.clients, report.follows, |other| other.id != client.id);
+        if report.is_publishing {
+            await_earlier_input(&node.clients, client); // ext::pubsub
         }
         client_driver::submit(node, &mut requests);
         client.turns.end();

@@ -4,7 +4,6 @@
 use std::collections::VecDeque;
 
 use super::ext::large;
-use super::ext::subscriptions::Subscription;
 use super::ext::throttle::Window;
 use super::request::Footprint;
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
@@ -249,11 +248,6 @@ impl Gateway {
             RequestKind::Write(command) => {
                 let origin = (self.id, self.incarnation);
                 state.last_write = self.writes.start(origin, client, slot, command);
-                // ext::subscriptions
-                if pending.footprint.is_subscription {
-                    let (sequence, started_at) = (state.last_write, self.now);
-                    self.reads.held.last_subscription = Some(Subscription { sequence, started_at });
-                }
                 Stage::Write(state.last_write)
             }
             RequestKind::Read(statement) => {

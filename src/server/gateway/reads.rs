@@ -15,7 +15,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::client::ClientState;
-use super::ext::subscriptions::HeldReads;
 use super::message::{PeerMessage, ReadRequestId};
 use super::{Answer, PendingRead};
 use super::{ClientId, Gateway, Slot};
@@ -49,8 +48,6 @@ pub(super) struct Reads {
     /// Released reads whose result will be discarded, because an earlier read of their connection
     /// executes again (`ext::overdue`).
     pub(super) superseded: BTreeMap<(ClientId, Slot), PendingRead>,
-    /// Confirmed, and waiting for a subscription (`ext::subscriptions`).
-    pub(super) held: HeldReads,
     /// May execute now.
     ready: Vec<PendingRead>,
     /// The number of the last ReadIndex request, whether our own or a peer's.
@@ -158,7 +155,6 @@ impl Reads {
         self.unsent.retain(&keep);
         self.unconditional.retain(&keep);
         self.ready.retain(&keep);
-        self.held.reads.retain(|(_, read)| keep(read));
         self.superseded.retain(|_, read| keep(read));
         for reads in self.in_flight.values_mut().chain(self.confirmed.values_mut()) {
             reads.retain(&keep);
@@ -167,11 +163,10 @@ impl Reads {
         self.confirmed.retain(|_, reads| !reads.is_empty());
     }
 
-    /// The reads that wait for an index, a subscription, or an earlier read to execute again.
+    /// The reads that wait for an index, or for an earlier read to execute again.
     pub(super) fn unreleased(&self) -> impl Iterator<Item = &PendingRead> {
         let by_number = self.in_flight.values().chain(self.confirmed.values()).flatten();
-        let delayed = self.held.reads.iter().map(|(_, read)| read).chain(self.superseded.values());
-        by_number.chain(&self.unsent).chain(&self.unconditional).chain(delayed)
+        by_number.chain(&self.unsent).chain(&self.unconditional).chain(self.superseded.values())
     }
 
     /// Releases the connection's reads that no earlier write or read holds back.
@@ -281,7 +276,6 @@ impl Gateway {
         !self.reads.ready.is_empty()
             || !self.reads.unconditional.is_empty()
             || confirmed.is_some_and(|(&index, _)| index <= applied)
-            || self.can_release_held_read() // ext::subscriptions
     }
 
     /// Takes the reads that may execute on a state machine that has applied index `applied`.
@@ -292,12 +286,12 @@ impl Gateway {
         for read in std::mem::take(&mut self.reads.unconditional) {
             self.release_or_block(read);
         }
-        self.release_held_reads(); // ext::subscriptions
         while let Some(entry) = self.reads.confirmed.first_entry()
             && *entry.key() <= applied
         {
-            let reads = entry.remove();
-            self.release_or_hold(reads); // ext::subscriptions
+            for read in entry.remove() {
+                self.release_or_block(read);
+            }
         }
         std::mem::take(&mut self.reads.ready)
     }

@@ -54,7 +54,6 @@ pub(super) struct Footprint {
     pub(super) growth: Growth,
     /// `WorkKind::NONE` unless the request is a write that may be slow to apply.
     pub(super) kind: WorkKind,
-    pub(super) is_subscription: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,7 +122,6 @@ impl Request {
             }
             _ => (self.cost.bytes, Growth::NONE, WorkKind::NONE),
         };
-        let is_subscription = self.cost.is_subscription;
-        Footprint { bytes: BOOKKEEPING_BYTES + bytes, growth, kind, is_subscription }
+        Footprint { bytes: BOOKKEEPING_BYTES + bytes, growth, kind }
     }
 }

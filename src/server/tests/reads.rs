@@ -3,7 +3,7 @@
 use crate::kv::ReadClock;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::{ReadResult, Reply};
-use crate::kv::request::{Command, Query, RequestId};
+use crate::kv::request::{Command, Query};
 use crate::raft::types::{Index, Term};
 use crate::server::apply::run_tasks;
 use crate::server::gateway::message::{PeerMessage, ReadRequestId};
@@ -204,26 +204,4 @@ fn large_results_are_built_in_bounded_batches() {
     assert_eq!(some(9, 2, usize::MAX).len(), 5, "all of the next two readers");
     assert_eq!(some(9, 9, usize::MAX).len(), 1);
     assert!(tasks.is_empty());
-}
-
-#[test]
-fn a_read_waits_for_an_earlier_subscription_but_not_for_long() {
-    for is_committed in [true, false] {
-        let (mut gateway, mut subscription) = (follower(), increment());
-        subscription.cost.is_subscription = true;
-        submit(&mut gateway, ALICE, 0, vec![subscription]);
-        submit(&mut gateway, BOB, 0, vec![count()]);
-        let request = read_request(&mut gateway);
-        gateway.handle_read_index_reply(request, Index(5));
-        assert_eq!(gateway.take_ready_reads(Index(5)), []);
-        assert!(!gateway.has_queries(Index(5)));
-        if is_committed {
-            let id = RequestId { server: US.0, incarnation: INCARNATION, sequence: 1 };
-            gateway.write_applied(id, Some(Reply::Ok), 0);
-        } else {
-            ticks(&mut gateway, options().deadline_ticks / 2);
-        }
-        assert!(gateway.has_queries(Index(5)));
-        assert_eq!(gateway.take_ready_reads(Index(5)).len(), 1);
-    }
 }

@@ -63,7 +63,6 @@ use crate::config::LimitsSection;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::Reply;
 use crate::node::ext::blocking::connection::WaitRequest;
-use crate::node::ext::pubsub::arrival_order::Follows;
 use crate::node::services::stats::meter::RequestMeter;
 use crate::protocol::Session;
 use crate::protocol::acl::Secret;
@@ -108,9 +107,8 @@ pub struct TurnReport {
     /// The invalid input for which the connection is being closed; reported once.
     pub protocol_error: Option<String>,
     pub has_output: bool,
-    pub follows: Follows,
-    /// A change of subscriptions is in progress.
-    pub is_subscribing: bool,
+    /// A PUBLISH or a PUBSUB has been parsed.
+    pub is_publishing: bool,
     pub is_unauthenticated: bool,
     pub is_blocked_on_keys: bool,
     /// The client has probably received the reply to a pop.
@@ -409,8 +407,7 @@ impl Connection {
             requests_parsed: std::mem::take(&mut self.requests_parsed),
             protocol_error: self.protocol_error.take(),
             has_output: self.has_output(),
-            follows: self.ext.pubsub.follows(),
-            is_subscribing: self.ext.pubsub.has_pending(),
+            is_publishing: self.ext.pubsub.is_publishing,
             is_unauthenticated: self.is_unauthenticated(),
             is_blocked_on_keys: self.is_blocked_on_keys(),
             has_pop_to_check: self.awaits_receipt() && self.ext.redelivery.has_input_to_check(),

@@ -1,11 +1,9 @@
-//! Lets a request follow what other connections have sent before it.
+//! Lets a PUBLISH follow the requests that other connections have sent before it.
 //!
-//! Many programs send SUBSCRIBE or UNSUBSCRIBE, do not wait for the confirmation, and go on at once
-//! on another connection. That works with Redis, because one thread reads the sockets in the order
-//! of arrival. Two threads would race. So a thread that has read a PUBLISH first lets the others
-//! submit the input that they already have. Any other write may publish too, and a read may decide
-//! whether the program listens. These requests are far more frequent, so they wait only for input
-//! that may be a subscription. The gateway then keeps that order (`ext/subscriptions.rs` there).
+//! Many programs send SUBSCRIBE or UNSUBSCRIBE, do not wait for the confirmation, and publish on
+//! another connection. That works with Redis, because one thread reads the sockets in the order of
+//! arrival. Two threads would race. So a thread that has read a PUBLISH first lets the others
+//! submit the input that they already have.
 //!
 //! This is best effort: the wait is short, and is skipped if many connections have their own
 //! thread.
@@ -18,7 +16,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::kv::commands::is;
 use crate::node::client::{
     Client, ClientSocket, Clients, Connection, PollQueue, Pollers, Submission,
 };
@@ -28,35 +25,17 @@ const CONNECTIONS_MAX: usize = 16;
 const WAIT_MAX: Duration = Duration::from_millis(50);
 const CHECK_INTERVAL: Duration = Duration::from_micros(20);
 
-/// A subscription is recognized if its command ends within this much of the unread input.
-const PEEKED_BYTES: usize = 64;
-
-/// The input of other connections that the requests of a turn must follow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Follows {
-    Nothing,
-    Subscriptions,
-    AllInput,
-}
-
-/// Blocks until each client that `is_other` has submitted the input that the caller `follows`.
-pub fn await_earlier_input(
-    clients: &Clients,
-    follows: Follows,
-    is_other: impl Fn(&Client) -> bool,
-) {
-    if follows == Follows::Nothing || clients.count() > CONNECTIONS_MAX {
+/// Blocks until each other client thread that has input has submitted it.
+pub fn await_earlier_input(clients: &Clients, caller: &Client) {
+    if clients.count() > CONNECTIONS_MAX {
         return;
     }
     let deadline = Instant::now() + WAIT_MAX;
-    for other in clients.all().iter().filter(|other| is_other(other)) {
+    for other in clients.all().iter().filter(|other| other.id != caller.id) {
         other.turns.is_watched.store(true, SeqCst);
         // A turn that is in progress may have begun before the input arrived.
         let end = other.turns.get().next_multiple_of(2) + 2;
-        while (is_subscribing(other) || follows == Follows::AllInput && is_busy(other))
-            && other.turns.get() < end
-            && Instant::now() < deadline
-        {
+        while is_busy(other) && other.turns.get() < end && Instant::now() < deadline {
             thread::sleep(CHECK_INTERVAL);
         }
     }
@@ -150,41 +129,21 @@ fn is_busy(client: &Client) -> bool {
     (has_input || is_in_turn) && !client.is_polled() && !client.with_connection(is_held_up)
 }
 
-fn is_subscribing(client: &Client) -> bool {
-    // In this order, as in `is_busy`. A client that is in a turn may be waiting for the caller.
-    let is_unread = client.socket.has_input() && has_unread_subscription(client);
-    let is_in_turn = client.turns.get() % 2 == 1;
-    client.turns.may_subscribe.load(SeqCst)
-        || is_unread && !is_in_turn && client.with_connection(|it| it.is_open() && !it.is_waiting())
-}
-
-fn has_unread_subscription(client: &Client) -> bool {
-    if client.socket.tls().is_some() {
-        return client.with_connection(|it| it.with_subscriber(|it, _| it.has_subscribed()));
-    }
-    let mut input = [0; PEEKED_BYTES];
-    let input = client.socket.peek(&mut input);
-    let is_command = |word: &[u8]| is(&word[word.len().saturating_sub(9)..], "SUBSCRIBE");
-    input.split(u8::is_ascii_whitespace).any(is_command)
-}
-
 /// Counts a client thread's turns, for [`await_earlier_input`]. It is odd between a read and the
 /// submission of its requests.
 #[derive(Default)]
 pub struct InputTurns {
     count: AtomicU64,
-    /// Another connection has looked at these turns.
+    /// Another connection has published.
     is_watched: AtomicBool,
-    /// The input of this turn has a subscription, or has not been parsed yet.
-    may_subscribe: AtomicBool,
 }
 
 impl InputTurns {
     /// Blocks for input, and begins a turn.
     ///
-    /// Between the read and the turn, another thread would see neither. Beginning the turn first
-    /// takes another system call, so it is done only once a thread has looked. It is not done with
-    /// TLS, where the read may go on blocking for the rest of a record.
+    /// Between the read and the turn, a publisher would see neither. Beginning the turn first takes
+    /// another system call, so it is done only once somebody publishes. It is not done with TLS,
+    /// where the read may go on blocking for the rest of a record.
     pub fn receive(&self, socket: &ClientSocket, buffer: &mut [u8]) -> io::Result<usize> {
         if self.is_watched.load(SeqCst) && socket.tls().is_none() {
             socket.tcp().peek(&mut [0])?;
@@ -194,16 +153,10 @@ impl InputTurns {
     }
 
     fn begin(&self) {
-        self.may_subscribe.store(true, SeqCst);
         self.count.fetch_or(1, SeqCst);
     }
 
-    pub fn end_parsing(&self, is_subscribing: bool) {
-        self.may_subscribe.store(is_subscribing, SeqCst);
-    }
-
     pub fn end(&self) {
-        self.may_subscribe.store(false, SeqCst);
         self.count.store(self.get().next_multiple_of(2), SeqCst);
     }
 

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::PubSubStatus;
-use super::arrival_order::Follows;
 use crate::kv::cluster::since;
 use crate::kv::commands::{SubscriptionEdit, SubscriptionUpdate};
 use crate::kv::reply::Reply;
@@ -67,7 +66,6 @@ impl Subscriber {
             return None;
         }
         self.number += 1;
-        self.status.was_used.store(true, Relaxed);
         let (client, number) = (view.id.0, self.number);
         let update = SubscriptionUpdate::Edit { client, number, edit };
         Some(update.into_proposal(self.status.host))
@@ -158,18 +156,6 @@ impl Subscriber {
     /// Whether the cluster has ever recorded a change of its subscriptions.
     pub fn has_subscribed(&self) -> bool {
         self.confirmed.is_some()
-    }
-
-    /// What the requests of the last turn must follow. A subscriber does not wait for others,
-    /// because they wait for it.
-    pub fn follows(&self) -> Follows {
-        if self.is_publishing {
-            Follows::AllInput
-        } else if self.status.was_used.load(Relaxed) && !self.has_pending() {
-            Follows::Subscriptions
-        } else {
-            Follows::Nothing
-        }
     }
 
     pub fn is_unavailable(&self) -> bool {

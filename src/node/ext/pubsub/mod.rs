@@ -123,8 +123,6 @@ pub struct PubSubStatus {
     pub is_cluster_replica: AtomicBool,
     /// A connection may have a pattern that the cluster has not recorded.
     pub has_provisional: AtomicBool,
-    /// A connection has changed its subscriptions since the start.
-    pub was_used: AtomicBool,
 }
 
 /// What the publisher takes from the queue.

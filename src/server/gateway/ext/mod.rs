@@ -10,7 +10,6 @@
 //! | `space` | refusing writes when disks or memory are full |
 //! | `large` | deadlines, retries and admission of large requests |
 //! | `overdue` | retrying reads that found the state too old |
-//! | `subscriptions` | holding reads until earlier subscriptions are applied |
 
 mod admission;
 pub(super) mod backpressure;
@@ -19,5 +18,4 @@ pub(super) mod large;
 mod overdue;
 mod pipeline;
 pub(super) mod space;
-pub(super) mod subscriptions;
 pub(super) mod throttle;

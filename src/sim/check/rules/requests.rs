@@ -14,9 +14,6 @@ use crate::raft::types::Index;
 use crate::server::apply::Task;
 use crate::server::gateway::{Answer, Answered, ClientId, Refusal, Request, RequestKind, Slot};
 
-/// A read may overtake a subscription that is older than this.
-const SUBSCRIPTION_TICKS_MAX: u64 = 20;
-
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     unanswered: BTreeMap<(ClientId, Slot), Unanswered>,
@@ -25,16 +22,11 @@ pub(super) struct Requests {
     /// After the previous step, there was no space for writes that grow the store.
     pub(super) was_full: bool,
     pub(super) ticks: u64,
-    /// The last subscription that was sent, unless a snapshot may have covered it since.
-    subscription: Option<(ClientId, Slot)>,
 }
 
 #[derive(Debug, Default)]
 struct Unanswered {
     is_write: bool,
-    is_subscription: bool,
-    /// [`Requests::subscription`] when it arrived.
-    earlier_subscription: Option<(ClientId, Slot)>,
     /// Only for a linearizable read.
     arrival: Option<Arrival>,
     must_be_refused: bool,
@@ -55,17 +47,7 @@ struct Unanswered {
 
 impl Requests {
     pub(super) fn mark_sent(&mut self, origin: (ClientId, Slot)) {
-        let Some(request) = self.unanswered.get_mut(&origin) else { return };
-        if !std::mem::replace(&mut request.is_sent, true) && request.is_subscription {
-            self.subscription = Some(origin);
-        }
-    }
-
-    fn overtakes_subscription(&self, read: &Unanswered) -> bool {
-        let earlier = read.earlier_subscription.filter(|it| self.subscription == Some(*it));
-        earlier.and_then(|origin| self.unanswered.get(&origin)).is_some_and(|it| {
-            !it.is_executed && self.ticks < it.submitted_at + SUBSCRIPTION_TICKS_MAX
-        })
+        self.unanswered.entry(origin).and_modify(|it| it.is_sent = true);
     }
 
     fn mark_executed(&mut self, (client, slot): (ClientId, Slot)) {
@@ -87,8 +69,6 @@ impl Rules<'_> {
         let grows_store = is_write && request.cost.growth != Growth::NONE;
         let unanswered = Unanswered {
             is_write,
-            is_subscription: request.cost.is_subscription,
-            earlier_subscription: self.own.requests.subscription,
             arrival: matches!(request.kind, RequestKind::Read(_)).then(|| self.arrival()),
             must_be_refused: grows_store && self.own.requests.was_full && self.is_full(),
             submitted_at: self.own.requests.ticks,
@@ -102,10 +82,7 @@ impl Rules<'_> {
         let mut last_write = None;
         for task in tasks {
             match task {
-                Task::Restore(snapshot) => {
-                    self.own.requests.applied = snapshot.last.index;
-                    self.own.requests.subscription = None;
-                }
+                Task::Restore(snapshot) => self.own.requests.applied = snapshot.last.index,
                 Task::Freeze(_) => {}
                 Task::Apply(it) => {
                     self.own.requests.applied = it.entry.id.index;
@@ -134,9 +111,7 @@ impl Rules<'_> {
         let Some(arrival) = requests.unanswered.get(&origin).and_then(|it| it.arrival) else {
             return;
         };
-        let overtakes = requests.overtakes_subscription(&requests.unanswered[&origin]);
-        let violated = self.violated_by_read(arrival, requests.applied, after_write);
-        if let Some(property) = violated.or(overtakes.then_some("A read follows a subscription")) {
+        if let Some(property) = self.violated_by_read(arrival, requests.applied, after_write) {
             self.own
                 .requests
                 .unanswered
