@@ -257,8 +257,10 @@ fn a_batch_that_is_sent_and_closed_runs_to_its_end_and_pops_nothing() {
     for (round, request) in (1..).zip(requests) {
         let pushes = "RPUSH jobs job\n".repeat(300);
         let batch = format!("{pushes}{request}\n{pushes}{request}\nGET a\nINCR finished\n");
+        let mut client = Connection::open(&cluster.address(1));
         cluster.pause(1); // so that the client has gone before the first reply
-        Connection::open(&cluster.address(1)).send(&batch);
+        client.send(&batch);
+        drop(client);
         cluster.resume(1);
         wait_for(request, REPLY_TIMEOUT, || {
             let replies = ["GET finished", "LLEN waiting"].map(|it| observer.retry(it));
