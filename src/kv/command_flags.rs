@@ -100,6 +100,8 @@ pub(crate) enum Flag {
     ExecutesTransaction,
     /// A preceding CLIENT CACHING applies to the next command instead.
     KeepsCachingOverride,
+    /// It subscribes or unsubscribes.
+    ChangesSubscriptions,
     /// Its arguments are patterns of channels to subscribe to.
     SubscribesToPatterns,
     /// Its reply counts the subscribers of all servers, which only one server of a Cluster reports.

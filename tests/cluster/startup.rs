@@ -6,12 +6,12 @@ use std::fs;
 use std::net::TcpListener;
 
 use crate::support::{
-    Cluster, Connection, LEADER_TIMEOUT, PASSWORD, Protocol, REPLY_TIMEOUT, copy_dir, finish, says,
-    text, tool, wait_for,
+    Access, Cluster, Connection, LEADER_TIMEOUT, PASSWORD, Protocol, REPLY_TIMEOUT, copy_dir,
+    finish, says, text, tool, wait_for,
 };
 
-/// During a slow recovery a request is refused, so that its client can try another server. A client
-/// that has sent nothing yet is served afterwards.
+/// During a slow recovery a request is refused, so that its client can try another server. Every
+/// connection is served afterwards.
 #[test]
 fn a_recovering_server_replies_loading() {
     let cluster = Cluster::prepare(1);
@@ -22,7 +22,7 @@ fn a_recovering_server_replies_loading() {
     let mut idle = wait_for("the server listens", LEADER_TIMEOUT, connect);
     let mut eager = Connection::open(&cluster.address(1));
     eager.send("*1\r\n$4\r\nPING\r\n");
-    let message = eager.read_to_end();
+    let message = eager.line();
     assert!(
         message.starts_with("-LOADING this server is starting, reading the journal, "),
         "{message}"
@@ -34,6 +34,7 @@ fn a_recovering_server_replies_loading() {
     cluster.leader();
     idle.send("SET a 1\nGET a\n");
     assert_eq!([idle.line(), idle.line()], ["+OK", "+1"]);
+    assert_eq!(eager.call("GET a"), "+1");
 }
 
 /// S44: a server that lost its disk must not vote again under its old id.
@@ -197,35 +198,61 @@ fn a_port_in_use_is_exit_code_6() {
     assert!(text(&output).contains(&address), "no address in: {}", text(&output));
 }
 
-#[test]
-fn a_recovering_server_gives_auth_no_error_and_still_tells_the_tools_why_it_waits() {
-    let cluster = Cluster::prepare_open(1);
-    cluster.init(1);
-    cluster.block_recovery(1);
-    cluster.serve(1);
-    let connect = || Connection::try_open(&cluster.address(1), Protocol::Line, REPLY_TIMEOUT).ok();
-    let mut client = wait_for("the server listens", LEADER_TIMEOUT, connect);
-    client.send("*2\r\n$4\r\nAUTH\r\n$6\r\nsecret\r\n");
-    assert_eq!(client.read_to_end(), "");
-    let status = finish(tool(&["status", &cluster.address(1)]).env("RAFT_PASSWORD", "secret"));
-    assert!(text(&status).contains("LOADING"), "{}", text(&status));
+fn open_without_login(cluster: &Cluster) -> Option<Connection> {
+    let (address, access) = (cluster.address(1), Access::default());
+    Connection::try_open_with(&address, &access, Protocol::Resp, REPLY_TIMEOUT).ok()
 }
 
 #[test]
-fn a_recovering_server_accepts_the_configured_password_but_grants_nothing() {
+fn an_early_connection_keeps_its_set_up_and_what_had_to_wait_is_answered_after_the_start() {
     let cluster = Cluster::prepare_open(1);
     cluster.enable_password("");
     cluster.init(1);
     let segment = cluster.block_recovery(1);
     cluster.serve(1);
-    let connect = || Connection::try_open(&cluster.address(1), Protocol::Line, REPLY_TIMEOUT).ok();
-    let mut client = wait_for("the server listens", LEADER_TIMEOUT, connect);
-    assert_eq!(client.call(&format!("AUTH {PASSWORD}")), "+OK");
-    assert!(connect().expect("it listens").call("AUTH wrong").starts_with("-LOADING"));
-    let status = finish(tool(&["status", &cluster.address(1)]).env("RAFT_PASSWORD", PASSWORD));
-    assert_eq!(status.status.code(), Some(10), "{}", text(&status));
+    let open = || open_without_login(&cluster);
+    let [mut client, mut subscriber, mut stranger, mut anonymous] =
+        [(); 4].map(|()| wait_for("the server listens", LEADER_TIMEOUT, open));
+    for request in [&format!("AUTH {PASSWORD}"), "SELECT 3", "CLIENT SETNAME early"] {
+        assert_eq!([client.call(request), subscriber.call(request)], ["+OK", "+OK"]);
+    }
+    assert!(client.call("INCR n").starts_with("-LOADING"));
+    subscriber.send(&Protocol::Resp.encode("SUBSCRIBE news"));
+    stranger.send(&Protocol::Resp.encode("AUTH wrong"));
+    assert_eq!(anonymous.call("SELECT 3"), "+OK");
+    for password in [PASSWORD, "other"] {
+        let status = finish(tool(&["status", &cluster.address(1)]).env("RAFT_PASSWORD", password));
+        assert_eq!(status.status.code(), Some(10), "{}", text(&status));
+        assert!(text(&status).contains("LOADING"), "{}", text(&status));
+    }
+
     drop(fs::OpenOptions::new().write(true).open(&segment).expect("open the pipe"));
+    assert_eq!(client.call("INCR n"), ":1");
+    let info = client.request("CLIENT INFO").concat();
+    assert!(info.contains(" name=early ") && info.contains(" db=3 "), "{info}");
+    assert!(subscriber.try_reply().expect("a confirmation").concat().contains("subscribe"));
+    assert!(stranger.line().starts_with("-WRONGPASS"));
+    assert_eq!(anonymous.read_to_end(), "", "its SELECT has turned out to need a login");
+}
+
+#[test]
+fn an_early_login_with_a_password_that_has_been_replaced_gains_nothing() {
+    let cluster = Cluster::prepare_open(1);
+    cluster.enable_password("");
+    cluster.start_all();
+    assert_eq!(cluster.client(1).retry("ACL SETUSER default resetpass >a-newer-password"), "+OK");
+    cluster.kill(1);
+    let segment = cluster.block_recovery(1);
+    cluster.serve(1);
+    let open = || open_without_login(&cluster);
+    let mut client = wait_for("the server listens", LEADER_TIMEOUT, open);
+    assert_eq!(client.call(&format!("AUTH {PASSWORD}")), "+OK");
+    let pipe = fs::OpenOptions::new().write(true).open(&segment).expect("open the pipe");
+    fs::remove_file(&segment).expect("a writable directory"); // recovery opens a segment again
+    drop(pipe);
     assert_eq!(client.read_to_end(), "");
+    let mut client = open().expect("the server is running");
+    assert_eq!(client.call("AUTH a-newer-password"), "+OK");
 }
 
 #[test]

@@ -69,9 +69,11 @@ impl Login {
     }
 
     /// The AUTH request. It always names the user, because that form also succeeds on a cluster
-    /// that has no password.
+    /// that has no password. A starting server would let AUTH wait, so RESET goes first: it gets
+    /// `LOADING` there, and changes nothing elsewhere.
     fn request(&self) -> Vec<u8> {
         let mut request = Vec::new();
+        resp::encode(&[b"RESET"], &mut request);
         resp::encode(&[b"AUTH", self.user.as_bytes(), self.password.as_bytes()], &mut request);
         request
     }

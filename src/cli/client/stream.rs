@@ -143,7 +143,11 @@ impl<S: Read + Write> Stream<S> {
                 count => auth.reply.extend(&buffer[..count]),
             }
         }
-        match auth.reply.trim_ascii_end() {
+        if let Some(rest) = auth.reply.strip_prefix(b"+RESET\r\n") {
+            auth.reply = rest.to_vec();
+            return self.exchange(auth);
+        }
+        match auth.reply.split(|byte| b"\r\n".contains(byte)).next().unwrap_or_default() {
             b"+OK" => Ok(()),
             reply if auth.is_probe && reply.starts_with(b"-NOAUTH") => {
                 (auth.is_probe, auth.unsent, auth.reply) =

@@ -15,6 +15,7 @@ use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::Watch;
+use crate::node::ext::pubsub::connection::Collected;
 use crate::node::services::memory::budget::ClientBudget;
 use crate::node::services::stats::Stats;
 use crate::node::services::stats::meter::{Arrival, RequestMeter, RequestOutcome};
@@ -44,7 +45,12 @@ pub struct ReplyQueue {
     first_slot: u64,
     places: VecDeque<PendingReply>,
     /// The messages that wait for the reply in a slot, ordered by that slot.
-    held_messages: VecDeque<(Slot, Protocol, Reply)>,
+    held_messages: VecDeque<HeldMessage>,
+    /// The client's next requests have been answered before, so their replies are dropped.
+    pub repeated_requests: usize,
+    /// Nothing more is sent, because a request has got [`Response::Nothing`] or a repeated one has
+    /// failed.
+    pub is_mute: bool,
     /// The memory of `places` and `held_messages`.
     places_bytes: usize,
     /// The sum of `Output::shared_bytes` in the places.
@@ -57,6 +63,13 @@ pub struct ReplyQueue {
     output_bytes_max: usize,
     /// Sees each request leave the queue.
     pub meter: RequestMeter,
+}
+
+struct HeldMessage {
+    after: Slot,
+    protocol: Protocol,
+    message: Reply,
+    collected: Option<Collected>,
 }
 
 pub struct PendingReply {
@@ -124,6 +137,8 @@ pub enum Purpose {
     LastIndex,
     /// A change of subscriptions, which the publisher confirms.
     Subscription,
+    /// The read index after which the subscription in the next slot begins.
+    SubscriptionStart,
     /// PUBSUB, whose counts depend on the role of this server in Cluster mode.
     SubscriberCounts,
     Wait,
@@ -151,7 +166,7 @@ pub enum Response {
     Reply(Reply),
     /// The confirmations of a SUBSCRIBE or the like, or published messages.
     Pushes(Vec<Reply>),
-    /// Nothing is sent.
+    /// Nothing is sent, now or later: the client would take the next reply for this one.
     Nothing,
     /// The last message before the connection is closed.
     Close(CloseReason),
@@ -181,6 +196,8 @@ impl ReplyQueue {
             first_slot: 0,
             places: VecDeque::new(),
             held_messages: VecDeque::new(),
+            repeated_requests: 0,
+            is_mute: false,
             places_bytes: 0,
             places_shared_bytes: 0,
             output: Output::new(budget),
@@ -249,26 +266,43 @@ impl ReplyQueue {
     }
 
     /// Adds a message that must follow the reply in `slot`, if any, but no later reply.
-    pub fn push_after(&mut self, slot: Option<Slot>, protocol: Protocol, message: &Reply) {
-        let Some(slot) = slot.filter(|slot| !self.has_encoded(*slot)) else {
-            return protocol.encode_push_into(message, &mut self.output);
+    pub fn push_after(
+        &mut self,
+        slot: Option<Slot>,
+        protocol: Protocol,
+        message: &Reply,
+        collected: Option<Collected>,
+    ) {
+        let Some(after) = slot.filter(|slot| !self.has_encoded(*slot)) else {
+            return self.audible(protocol).encode_push_into(message, &mut self.output);
         };
-        let at = self.held_messages.partition_point(|(after, ..)| *after <= slot);
-        self.held_messages.insert(at, (slot, protocol, message.clone()));
+        let at = self.held_messages.partition_point(|it| it.after <= after);
         self.places_bytes += PLACE_BYTES + message.heap_bytes();
+        let message = message.clone();
+        self.held_messages.insert(at, HeldMessage { after, protocol, message, collected });
+    }
+
+    pub fn drop_collected(&mut self, must_drop: impl Fn(Collected) -> bool) {
+        self.held_messages.retain(|it| {
+            let is_dropped = it.collected.is_some_and(&must_drop);
+            self.places_bytes -= usize::from(is_dropped) * (PLACE_BYTES + it.message.heap_bytes());
+            !is_dropped
+        });
     }
 
     /// Encodes the messages that have waited for the replies before `end`.
     pub fn release_messages(&mut self, end: Slot) {
-        while let Some((_, protocol, message)) =
-            self.held_messages.pop_front_if(|(after, ..)| *after < end)
-        {
-            self.places_bytes -= PLACE_BYTES + message.heap_bytes();
-            protocol.encode_push_into(&message, &mut self.output);
+        while let Some(held) = self.held_messages.pop_front_if(|it| it.after < end) {
+            self.places_bytes -= PLACE_BYTES + held.message.heap_bytes();
+            self.audible(held.protocol).encode_push_into(&held.message, &mut self.output);
             if self.held_messages.is_empty() {
                 self.held_messages.shrink_to_fit();
             }
         }
+    }
+
+    fn audible(&self, protocol: Protocol) -> Protocol {
+        if self.is_mute { Protocol::Silence } else { protocol }
     }
 
     /// What a socket of the usual size would accept in addition, while memory is plentiful.
@@ -333,9 +367,10 @@ impl ReplyQueue {
         self.places[self.offset(slot)].is_write
     }
 
-    /// Whether a write follows this unanswered request.
-    pub fn has_write_after(&self, slot: Slot) -> bool {
-        self.places.range(self.offset(slot) + 1..).any(|place| place.is_write)
+    /// Whether the queue has a write in `slot` or a later one.
+    pub fn has_write_from(&self, slot: Slot) -> bool {
+        let offset = slot.0.saturating_sub(self.first_slot) as usize;
+        self.places.iter().skip(offset).any(|place| place.is_write)
     }
 
     /// The place at `offset` and those merged into it have got their responses.
@@ -387,9 +422,9 @@ impl ReplyQueue {
         self.next_slot().0.checked_sub(1).map(Slot)
     }
 
-    /// Whether the client has asked for no reply to this unanswered request.
-    pub fn is_silent(&self, slot: Slot) -> bool {
-        matches!(self.places[self.offset(slot)].protocol, Protocol::Silence)
+    /// How the reply to this unanswered request will be encoded.
+    pub fn protocol(&self, slot: Slot) -> Protocol {
+        self.places[self.offset(slot)].protocol
     }
 
     /// The slot that the next request will get.
@@ -400,6 +435,11 @@ impl ReplyQueue {
     /// Whether the next reply to be encoded is not known yet.
     pub fn awaits_answer(&self) -> bool {
         self.places.front().is_some_and(|place| place.response.is_none())
+    }
+
+    /// Whether the answer for `slot` is the last one that is missing.
+    pub fn awaits_only(&self, slot: Slot) -> bool {
+        self.first_slot == slot.0 && Some(self.last_merged_into(slot)) == self.last_slot()
     }
 
     /// The command of the oldest unanswered request.
@@ -461,7 +501,13 @@ impl ReplyQueue {
             self.finish(arrival, Some(&response));
             self.first_slot += 1;
             self.places_bytes -= bytes;
-            let earlier_bytes = self.output.unsent_bytes();
+            let (earlier_bytes, mut protocol) =
+                (self.output.unsent_bytes(), self.audible(protocol));
+            if self.repeated_requests > 0 && arrival.is_some() {
+                (self.repeated_requests, protocol) =
+                    (self.repeated_requests - 1, Protocol::Silence);
+                self.is_mute |= matches!(response, Response::Reply(Reply::Error(_)));
+            }
             match response {
                 Response::Reply(Reply::Error(error))
                     if let (Protocol::Line(_), Some(command)) =
@@ -474,11 +520,13 @@ impl ReplyQueue {
                 Response::Pushes(pushes) => {
                     pushes.iter().for_each(|it| protocol.encode_push_into(it, &mut self.output));
                 }
-                Response::Nothing => {}
+                Response::Nothing => self.is_mute = true,
                 Response::Close(reason) => reason.encode_message(protocol, self.output.buffer()),
                 Response::Encoded(encoded) => {
                     self.places_shared_bytes -= encoded.shared_bytes();
-                    self.output.append(*encoded);
+                    if !self.is_mute {
+                        self.output.append(*encoded);
+                    }
                 }
             }
             if returns_values {

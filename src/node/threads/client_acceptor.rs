@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::{client_driver, client_reader};
 use crate::config::LimitsSection;
+use crate::node::client::connection::EarlyTraffic;
 use crate::node::client::{Client, ClientSocket};
 use crate::node::context::Node;
 use crate::node::services::auth::unauthenticated;
@@ -36,13 +37,14 @@ pub fn run(mut listener: Listener, on_connection: impl Fn(TcpStream, SocketAddr)
 }
 
 /// Begins to serve a connection, unless too many are open.
-pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr) {
+pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr, early: EarlyTraffic) {
     if !socket.is_relayed()
         && let Err(error) = prepare_for_client(socket.tcp())
     {
         return log::debug!("client {address} has already disconnected: {error}");
     }
     let client = create_client(node, socket, address);
+    client.with_connection(|connection| connection.resume(early));
     socket_buffers::divide(node, &client);
     let refusal = if pressure::refuses_connection(node) {
         "the memory is used up"

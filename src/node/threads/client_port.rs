@@ -52,7 +52,7 @@ impl ClientPort {
         let credentials = inputs.tls.as_ref();
         let password = inputs.password.iter().flatten().next().map(|it| Digest::of(it.as_bytes()));
         let port = Arc::new(ClientPort {
-            gate: StartupGate::new(progress, password),
+            gate: StartupGate::new(progress, password, descriptors.clients),
             sentinel_address: sentinel.as_ref().map(listen::address).transpose()?,
             closers: sentinel.iter().chain([&listener]).map(Listener::closer).collect(),
             node: OnceLock::new(),
@@ -82,8 +82,8 @@ impl ClientPort {
     /// Serves the connections that wait, and all later ones.
     pub fn open(&self, node: &Arc<Node>) {
         let node = Arc::clone(self.node.get_or_init(|| Arc::clone(node)));
-        self.gate.open(Box::new(move |socket, address| {
-            client_acceptor::admit(&node, socket, address);
+        self.gate.open(Box::new(move |socket, address, traffic| {
+            client_acceptor::admit(&node, socket, address, traffic);
         }));
     }
 

@@ -12,29 +12,29 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Connection;
     "SUBSCRIBE" "channel [channel ...]", at_least(1),
         Server(subscribe_to_channels),
-        [PubSub Slow] [Keyless] + OnSentinelPort,
+        [PubSub Slow] [Keyless] + ChangesSubscriptions + OnSentinelPort,
         "receives the messages that are published on these channels, at any server",
         help: SUBSCRIBE_HELP;
     "PSUBSCRIBE" "glob [glob ...]", at_least(1),
         Server(|_, a| subscribe(a, SubscriptionKind::Pattern)),
-        [PubSub Slow] [Keyless] + OnSentinelPort + SubscribesToPatterns,
+        [PubSub Slow] [Keyless] + ChangesSubscriptions + OnSentinelPort + SubscribesToPatterns,
         "like SUBSCRIBE, for all channels that match",
         help: SUBSCRIBE_HELP;
     "UNSUBSCRIBE" "[channel ...]", at_least(0),
         Server(|_, a| unsubscribe(a, SubscriptionKind::Channel)),
-        [PubSub Slow] [Keyless] + OnSentinelPort,
+        [PubSub Slow] [Keyless] + ChangesSubscriptions + OnSentinelPort,
         "ends these subscriptions of SUBSCRIBE, or all";
     "PUNSUBSCRIBE" "[glob ...]", at_least(0),
         Server(|_, a| unsubscribe(a, SubscriptionKind::Pattern)),
-        [PubSub Slow] [Keyless] + OnSentinelPort,
+        [PubSub Slow] [Keyless] + ChangesSubscriptions + OnSentinelPort,
         "ends these subscriptions of PSUBSCRIBE, or all";
     "SSUBSCRIBE" "channel [channel ...]", at_least(1),
         Server(|_, a| subscribe(a, SubscriptionKind::Shard)),
-        [PubSub Slow] [Keyless],
+        [PubSub Slow] [Keyless] + ChangesSubscriptions,
         "like SUBSCRIBE, for the messages of SPUBLISH";
     "SUNSUBSCRIBE" "[channel ...]", at_least(0),
         Server(|_, a| unsubscribe(a, SubscriptionKind::Shard)),
-        [PubSub Slow] [Keyless],
+        [PubSub Slow] [Keyless] + ChangesSubscriptions,
         "ends these subscriptions of SSUBSCRIBE, or all";
 };
 

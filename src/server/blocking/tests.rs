@@ -74,7 +74,7 @@ impl Harness {
             RequestKind::Read(query) | RequestKind::StaleRead(query) => {
                 self.machine.read_as_is(&query, 0, usize::MAX).into()
             }
-            RequestKind::Wait { .. } => unreachable!("no waiter sends it"),
+            RequestKind::Wait { .. } | RequestKind::ReadIndex => unreachable!("no waiter sends it"),
         }
     }
 

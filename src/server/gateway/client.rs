@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use super::ext::large;
 use super::ext::throttle::Window;
+use super::reads::applied_index;
 use super::request::Footprint;
 use super::sequence_map::{IDLE_CAPACITY, SequenceMap};
 use super::{Answer, Answered, ClientId, Gateway, Refusal, RequestKind, Slot, is_large};
@@ -77,6 +78,7 @@ pub(super) enum Stage {
     /// A WAITINDEX.
     Wait,
     PiggybackedRead,
+    ReadIndex,
 }
 
 /// What remains to be done after a request has completed.
@@ -118,7 +120,7 @@ impl ClientState {
     /// it waits for them, and for earlier reads, just before it executes.
     pub(super) fn may_start(&self, request: &RequestKind) -> bool {
         match request {
-            RequestKind::Wait { .. } => true,
+            RequestKind::Wait { .. } | RequestKind::ReadIndex => true,
             _ if self.waits_started > 0 || self.is_throttled => false,
             RequestKind::Write(_) => self.reads_started == 0,
             RequestKind::Read(_) | RequestKind::StaleRead(_) => true,
@@ -215,7 +217,8 @@ impl Gateway {
             self.remove_pending(client, slot);
             // Thousands of clients can hang up at once, so the next tick removes all their reads
             // in one pass.
-            self.has_abandoned_reads |= matches!(stage, Stage::Read | Stage::Wait);
+            self.has_abandoned_reads |=
+                matches!(stage, Stage::Read | Stage::Wait | Stage::ReadIndex);
         }
         self.release_if_idle(client);
     }
@@ -277,6 +280,10 @@ impl Gateway {
                 state.waits_started += 1;
                 Stage::Wait
             }
+            RequestKind::ReadIndex => {
+                self.reads.start(client, slot, applied_index());
+                Stage::ReadIndex
+            }
         };
         match pending.stage {
             Stage::Write(_) => state.writes_started += 1,
@@ -284,7 +291,7 @@ impl Gateway {
                 state.reads_started += 1;
                 state.unreleased_reads.push_back((slot, None));
             }
-            Stage::PiggybackedRead | Stage::Queued | Stage::Waiting => {}
+            Stage::PiggybackedRead | Stage::ReadIndex | Stage::Queued | Stage::Waiting => {}
         }
     }
 
@@ -331,7 +338,7 @@ impl Gateway {
         match request.stage {
             Stage::Waiting => remove_slot(&mut state.waiting, slot),
             Stage::Queued => remove_slot(&mut state.queue, slot),
-            Stage::PiggybackedRead => {}
+            Stage::PiggybackedRead | Stage::ReadIndex => {}
             Stage::Write(sequence) => {
                 follow_up.orphaned_reads = self.writes.finish(sequence);
                 assert!(state.writes_started > 0, "a client's started writes are counted");

@@ -14,12 +14,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::client::ClientState;
+use super::client::{ClientState, Stage};
 use super::message::{PeerMessage, ReadRequestId};
 use super::{Answer, PendingRead};
 use super::{ClientId, Gateway, Slot};
 use crate::kv::read_context::ReadClock;
-use crate::kv::reply::ReadResult;
+use crate::kv::reply::{ReadResult, integer};
 use crate::kv::request::{Action, Query, Statement};
 use crate::raft::types::{Index, ServerId};
 use crate::server::coverage::{self, Branch};
@@ -62,6 +62,11 @@ pub(super) struct Reads {
     pub(super) progress_at: u64,
 }
 
+/// The statement of a request that reads no data.
+pub(super) fn applied_index() -> Statement {
+    Statement::in_first(Action::Query(Query::AppliedIndex))
+}
+
 impl Reads {
     pub(super) fn start(&mut self, client: ClientId, slot: Slot, statement: Statement) {
         let read = PendingRead { client, slot, statement };
@@ -77,8 +82,7 @@ impl Reads {
 
     /// Starts a WAITINDEX: a read of the applied index that waits for `index` until tick `until`.
     pub(super) fn start_wait(&mut self, client: ClientId, slot: Slot, index: Index, until: u64) {
-        let statement = Statement::in_first(Action::Query(Query::AppliedIndex));
-        self.wait_for(index, PendingRead { client, slot, statement }, until);
+        self.wait_for(index, PendingRead { client, slot, statement: applied_index() }, until);
     }
 
     /// Executes a read once `index` is applied, or at tick `until`.
@@ -318,17 +322,27 @@ impl Gateway {
         while let Some(entry) = self.reads.in_flight.first_entry()
             && *entry.key() <= number
         {
-            let (reads, confirmed) =
-                (entry.remove(), self.reads.confirmed.entry(read_index).or_default());
-            if confirmed.is_empty() {
-                *confirmed = reads
-            } else {
-                confirmed.extend(reads)
+            let mut reads = entry.remove();
+            reads.retain(|read| !self.answer_with_index(read, read_index));
+            match self.reads.confirmed.get_mut(&read_index) {
+                Some(confirmed) => confirmed.extend(reads),
+                None => drop(self.reads.confirmed.insert(read_index, reads)),
             }
             self.reads.progress_at = self.now;
             let lowest = self.reads.lowest_read_index.get_or_insert(read_index);
             *lowest = read_index.min(*lowest);
         }
+    }
+
+    /// Answers a request that wants only the read index. Returns whether `read` is one.
+    fn answer_with_index(&mut self, read: &PendingRead, read_index: Index) -> bool {
+        let stage = || Some(self.clients.get(&read.client)?.pending.get(read.slot)?.stage);
+        let wants_index = matches!(read.statement.action, Action::Query(Query::AppliedIndex))
+            && stage() == Some(Stage::ReadIndex);
+        if wants_index {
+            self.answer(read.client, read.slot, Answer::Done(integer(read_index.0)));
+        }
+        wants_index
     }
 
     /// Whether a state at this index is known to have every entry that was committed when this

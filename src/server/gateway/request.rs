@@ -43,6 +43,9 @@ pub(crate) enum RequestKind {
     /// WAITINDEX: returns this server's applied index once that reaches `index`, or after a timeout
     /// of at most half the deadline.
     Wait { index: Index, ticks: u64 },
+    /// Returns a read index, without waiting until it is applied. It executes nothing, so it takes
+    /// no part in the order of its connection's requests.
+    ReadIndex,
 }
 
 /// What a request adds to the gateway's totals while it is pending.
@@ -106,6 +109,10 @@ impl Request {
 
     pub(crate) fn wait(index: Index, ticks: u64) -> Request {
         Request { kind: RequestKind::Wait { index, ticks }, cost: Cost::default() }
+    }
+
+    pub(crate) fn read_index() -> Request {
+        Request { kind: RequestKind::ReadIndex, cost: Cost::default() }
     }
 
     /// A copy that leaves this write's buffer unshared, as the gateway needs it to be.

@@ -199,3 +199,41 @@ fn a_paused_server_is_not_counted_and_disconnects_its_subscribers_only_if_it_ski
     let _again = subscriber(&cluster, id, "SUBSCRIBE d");
     await_subscribers(&mut writer, "c", 0);
 }
+
+#[test]
+fn a_server_that_lags_delivers_no_message_from_before_the_subscribe() {
+    let cluster = Cluster::start_with_stable_leader(3);
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let (mut writer, mut listener) = (publisher(&cluster, leader), publisher(&cluster, follower));
+    cluster.pause(follower);
+    for _ in 0..200 {
+        assert_eq!(writer.call("PUBLISH news old"), ":0");
+    }
+    listener.send("SUBSCRIBE news\n");
+    cluster.resume(follower);
+    assert_eq!(listener.try_reply().expect("a reply").join(" "), "*3 +subscribe +news :1");
+    assert_eq!(writer.call("PUBLISH news new"), ":1");
+    assert_eq!(listener.try_reply().expect("a message").join(" "), "*3 +message +news +new");
+}
+
+#[test]
+fn without_a_majority_a_redis_client_gets_no_error_for_a_subscription() {
+    let cluster = Cluster::prepare(3);
+    cluster.limit("request_deadline_ms = 2000");
+    cluster.start_all();
+    publisher(&cluster, 1);
+    [2, 3].into_iter().for_each(|id| cluster.kill(id));
+    // The first one times out, and the next are refused on arrival. After the restart, the server
+    // does not know the cluster version either.
+    for request in ["SUBSCRIBE news", "SSUBSCRIBE news", "restart", "PSUBSCRIBE news.*"] {
+        if request == "restart" {
+            cluster.kill(1);
+            cluster.serve(1);
+            continue;
+        }
+        let open = || Connection::try_open(&cluster.address(1), Protocol::Resp, REPLY_TIMEOUT).ok();
+        let mut client = wait_for("the server listens", LEADER_TIMEOUT, open);
+        client.send(&Protocol::Resp.encode(request));
+        assert_eq!(client.read_to_end(), "", "{request}");
+    }
+}

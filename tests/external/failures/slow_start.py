@@ -31,17 +31,17 @@ class SlowStart(unittest.TestCase):
     def setUp(self):
         self.directory = self.enterContext(tempfile.TemporaryDirectory())
 
-    def run_clients(self, server, port, password, end_start):
+    def run_clients(self, port, password, end_start):
         self.assertTrue(harness.wait_for(lambda: is_loading(port), 30))
         environment = {**os.environ, "NODE_PATH": TARGET / "clients/node/node_modules"}
         clients = []
         for program in CLIENTS:
-            command = [*program, server, str(port), *password]
+            command = [*program, str(port), *password]
             client = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True)
             clients.append(self.enterContext(client))
             self.addCleanup(client.kill)
         self.assertEqual({client.stdout.readline() for client in clients}, {"waiting\n"})
-        # A library whose connection kept ending would use up its attempts in this time.
+        # No connection may end in this time.
         time.sleep(2)
         end_start()
         self.assertEqual([client.wait(60) for client in clients], [0] * len(clients))
@@ -54,7 +54,7 @@ class SlowStart(unittest.TestCase):
         self.addCleanup(servers.kill_all)
         servers.start(1, "--bootstrap")
         port = ports[0]["client"]
-        self.run_clients("cluster", port, password, lambda: servers.start(2, "--bootstrap"))
+        self.run_clients(port, password, lambda: servers.start(2, "--bootstrap"))
 
     def run_redis(self, *password):
         with harness.redis("--dir", self.directory, "--rdbcompression", "no") as port:
@@ -65,7 +65,7 @@ class SlowStart(unittest.TestCase):
         command += ["--key-load-delay", "20000", "--loading-process-events-interval-bytes", "1024"]
         self.enterContext(harness.running(command))
         end_start = [("AUTH", "default", "".join(password)), ("CONFIG", "SET", "key-load-delay", 0)]
-        self.run_clients("redis", port, password, lambda: harness.Client(port).pipeline(end_start))
+        self.run_clients(port, password, lambda: harness.Client(port).pipeline(end_start))
 
     def test_without_a_password(self):
         self.run_cluster()

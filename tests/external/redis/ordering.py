@@ -136,15 +136,8 @@ def messages_since_subscribe(subscriber, publisher, channel):
     return messages
 
 
-def prepare_subscriber(session):
-    """A server orders other requests after subscriptions once it has had one."""
-    subscriber = session.connect()
-    subscriber.pipeline([("SUBSCRIBE", "first"), ("UNSUBSCRIBE", "first")])
-    return subscriber
-
-
 def messages_right_after_subscribe(session):
-    subscriber, publisher, missed = prepare_subscriber(session), session.connect(), []
+    subscriber, publisher, missed = session.connect(), session.connect(), []
     publisher.call("CONFIG", "SET", "notify-keyspace-events", "KA")
     channel = "__keyspace@0__:key"
     script = ("EVAL", "redis.call('PUBLISH', ARGV[1], 'new')", 0, channel)
@@ -158,7 +151,7 @@ def messages_right_after_subscribe(session):
 
 
 def a_read_right_after_subscribe(session):
-    subscriber, reader, worker = prepare_subscriber(session), session.connect(), session.connect()
+    subscriber, reader, worker = session.connect(), session.connect(), session.connect()
     missed = 0
     for key in range(ROUNDS):
         worker.send([("MULTI",), ("SET", key, "done"), ("PUBLISH", key, "done"), ("EXEC",)])

@@ -8,6 +8,7 @@ use crate::kv::reply::{Reply, SlowQuery, Supervisor};
 use crate::node::client::answer::to_reply;
 use crate::node::client::memory_usage;
 use crate::node::client::reply_queue::{ExecNotes, Purpose};
+use crate::node::ext::sentinel::connection::send_away_between_requests;
 use crate::protocol::acl::KeyFilter;
 use crate::protocol::session::OUT_OF_MEMORY;
 use crate::server::gateway::Slot;
@@ -38,6 +39,10 @@ impl Connection {
         if self.is_closed() {
             return;
         }
+        // ext::sentinel
+        if self.ext.sentinel.is_leaving && self.replies.awaits_only(slot) {
+            self.close_if(send_away_between_requests(self));
+        }
         match self.replies.take_purpose(slot) {
             Purpose::Reply => self.answer(slot, answer, None),
             Purpose::Listing(filter) => self.answer(slot, answer, Some(filter)),
@@ -49,6 +54,9 @@ impl Connection {
             Purpose::Exec(notes) => self.complete_exec(slot, answer, *notes),
             Purpose::LastIndex => self.complete_last_index(slot, answer),
             Purpose::Subscription => self.complete_subscription(slot, answer),
+            Purpose::SubscriptionStart => {
+                self.with_subscriber(|it, view| it.complete_start(slot, &answer, view));
+            }
             Purpose::Wait => self.complete_wait(slot, answer),
             Purpose::ConfirmingRead => self.complete_confirming_read(slot, answer),
         }

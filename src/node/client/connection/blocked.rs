@@ -1,7 +1,7 @@
 //! A request that holds up the next one on its [`Connection`], and the steps that end the delay.
 
 use super::local_steps::PendingExec;
-use super::{Connection, DriverAction, LoginRequest, Phase};
+use super::{Close, Connection, DriverAction, LoginRequest, Phase};
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::{PendingReply, Response};
@@ -48,6 +48,9 @@ impl Postponed {
 impl Connection {
     /// What must happen before the next request is parsed, if anything.
     pub(super) fn obstacle(&mut self) -> Option<DriverAction> {
+        if self.replies.is_mute {
+            self.close(Close::AfterReply);
+        }
         if self.phase != Phase::Open {
             return Some(DriverAction::Continue);
         }
@@ -132,6 +135,6 @@ impl Connection {
             _ => return,
         };
         self.blocked = None;
-        self.replies.respond(slot, Response::Nothing);
+        self.replies.respond(slot, Response::Pushes(Vec::new()));
     }
 }

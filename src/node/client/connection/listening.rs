@@ -7,8 +7,9 @@ use crate::kv::reply::Reply;
 use crate::kv::request::Cost;
 use crate::node::client::reply_queue::{PendingReply, Purpose, Response};
 use crate::node::ext::feed::connection::Feed;
-use crate::server::gateway::Slot;
+use crate::protocol::types::request::ClientRequest;
 use crate::server::gateway::answer::Answer;
+use crate::server::gateway::{Request, Slot};
 
 impl Connection {
     /// Whether the driver should call `pull_changes`.
@@ -78,9 +79,8 @@ impl Connection {
         turn: &mut Turn<'_>,
     ) {
         let request = self.session.take_subscription_request();
-        let is_optional = request.as_ref().is_some_and(|it| it.is_for_sentinel);
-        let write = |request| self.with_subscriber(|it, view| it.write_for(request, view));
-        let Some(proposal) = request.and_then(write) else {
+        let is_recorded = |it: &_| !self.with_subscriber(|own, view| own.keeps_local(it, view));
+        let Some(request) = request.filter(is_recorded) else {
             return self.respond(response, pending, turn);
         };
         if let Some(refusal) = self.pipeline_refusal().or_else(|| self.session.exclusion_reply()) {
@@ -88,10 +88,13 @@ impl Connection {
             let reason = self.ext.pubsub.end(None);
             return self.close(reason);
         }
+        self.confirm_rights(turn);
+        self.submit_last(turn);
+        let (start, proposal) = self.with_subscriber(|it, view| it.begin(request, response, view));
+        turn.requests.extend(start.map(|slot| (self.id, slot, Request::read_index())));
         pending.purpose = Purpose::Subscription;
         let cost = Cost::of(&proposal);
-        self.propose(proposal, cost, pending, turn);
-        self.with_subscriber(|it, view| it.await_confirmation(response, is_optional, view));
+        self.queue_request(ClientRequest::Write(proposal), cost, pending, turn);
     }
 
     /// Whether the connection is open and expects published messages.

@@ -67,6 +67,7 @@ use crate::node::services::stats::meter::RequestMeter;
 use crate::protocol::Session;
 use crate::protocol::acl::Secret;
 use crate::protocol::types::request::ServerCommand;
+use crate::protocol::wire::Sink;
 use crate::server::Exclusion;
 use crate::server::gateway::{self, ClientId, Slot};
 
@@ -115,6 +116,16 @@ pub struct TurnReport {
     pub has_pop_to_check: bool,
     /// An answer may yet arrive, and with it a refusal that needs a call to `advance`.
     pub may_be_refused: bool,
+}
+
+/// What a connection brings from the time when its server was still starting.
+#[derive(Default)]
+pub struct EarlyTraffic {
+    /// The requests that have set up the connection, and have got their replies.
+    pub set_up: Vec<u8>,
+    pub set_up_requests: usize,
+    pub unanswered: Vec<u8>,
+    pub unsent: Vec<u8>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -206,6 +217,14 @@ impl Connection {
             requests_parsed: 0,
             protocol_error: None,
         }
+    }
+
+    /// Executes the early set-up again, without replies. If that fails, the connection is closed,
+    /// because the client relies on the user and the database that it has chosen.
+    pub fn resume(&mut self, early: EarlyTraffic) {
+        self.replies.repeated_requests = early.set_up_requests;
+        self.replies.output.buffer().extend(early.unsent);
+        self.session.push(&[early.set_up, early.unanswered].concat());
     }
 
     // ---- Bytes in, requests out. ----

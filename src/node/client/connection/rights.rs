@@ -221,7 +221,7 @@ impl Connection {
         match answer {
             _ if answer.is_done() && self.access.is_revoked && !self.replies.is_write(slot) => {
                 // A later write may have been executed, so the pipeline must not be sent again.
-                match self.replies.has_write_after(slot) {
+                match self.replies.has_write_from(Slot(slot.0 + 1)) {
                     true => Answer::Unknown,
                     false => Answer::Done(revoked()),
                 }

@@ -14,6 +14,7 @@ use crate::kv::request::{Action, Cost, Proposal, Query, Statement};
 use crate::node::client::reply_queue::{ExecNotes, PendingReply, Purpose, Response};
 use crate::node::ext::blocking::connection::{Wait, blocking_call};
 use crate::node::ext::feed::connection::Feed;
+use crate::node::ext::pubsub::connection::takes_refusals;
 use crate::node::ext::sentinel::connection::is_sentinel_handshake;
 use crate::node::ext::tracking::connection::Tracker;
 use crate::protocol::session::{Incoming, Step};
@@ -163,11 +164,19 @@ impl Connection {
     /// A request whose reply is known at once.
     pub(super) fn respond(
         &mut self,
-        response: Response,
+        mut response: Response,
         mut pending: PendingReply,
         turn: &mut Turn<'_>,
     ) {
         self.submit_last(turn); // only adjacent requests are merged
+        let command = pending.arrival.and_then(|it| it.command);
+        if matches!(&response, Response::Reply(reply) if reply.as_refused().is_some())
+            && command.is_some_and(|it| it.has(Flag::ChangesSubscriptions))
+            && !takes_refusals(pending.protocol)
+        {
+            response = Response::Nothing;
+            self.close(Close::AfterReply);
+        }
         if let Response::Reply(reply) = &response {
             self.pipeline.observe_reply(reply);
             pending.bytes += reply.heap_bytes();

@@ -4,6 +4,11 @@
 //! its place among the messages, and the gateway's answer matters only if it is a failure. The
 //! session and the cluster may then disagree, so the connection is closed.
 //!
+//! Programs send SUBSCRIBE, do not await the confirmation, and go on at another connection. So a
+//! subscription does not begin at its entry, but at a read index that is requested with it: that
+//! excludes every message whose PUBLISH was acknowledged earlier. Until the confirmation, its
+//! messages are *collected* in the reply queue.
+//!
 //! A pattern such as `*` must receive the events of Sentinel even if the cluster cannot record it.
 //! It is then confirmed *provisionally*, and the connection is closed once the cluster can.
 
@@ -18,7 +23,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::Proposal;
 use crate::node::client::answer::to_reply;
 use crate::node::client::connection::{Close, View};
-use crate::node::client::reply_queue::{Purpose, Response};
+use crate::node::client::reply_queue::{PendingReply, Purpose, Response};
 use crate::protocol::{Protocol, SubscriptionRequest};
 use crate::server::gateway::Slot;
 use crate::server::gateway::answer::Answer;
@@ -28,9 +33,15 @@ pub struct Subscriber {
     status: Arc<PubSubStatus>,
     /// The changes that lack their confirmation or the gateway's answer, oldest first.
     pending: VecDeque<PendingChange>,
+    /// The number and the slot of the last change.
     number: u64,
+    last_change: Option<Slot>,
+    /// The other writes before the last change all lie before this slot.
+    writes_end: Option<Slot>,
     /// The slot of the last confirmation. Messages must follow it.
     confirmed: Option<Slot>,
+    /// The slot of the last change that has collected a message. Later messages must not pass it.
+    collecting: Option<Slot>,
     /// It has a pattern that the cluster has not recorded.
     pub is_provisional: bool,
     /// It may have missed a message, so it must get no later one.
@@ -47,6 +58,24 @@ struct PendingChange {
     is_answered: bool,
     /// It may be confirmed provisionally.
     is_optional: bool,
+    is_removal: bool,
+    /// It collects the messages after this index. That is 0 until the read index is known.
+    start: u64,
+}
+
+/// Where a collected message comes from.
+#[derive(Clone, Copy)]
+pub struct Collected {
+    /// The slot of the subscription.
+    slot: Slot,
+    /// The index of the entry that has published it.
+    index: u64,
+}
+
+/// Redis refuses no subscription. Its libraries subscribe again after a disconnection, but give up
+/// or end the program after an error.
+pub fn takes_refusals(protocol: Protocol) -> bool {
+    !matches!(protocol, Protocol::Resp2 | Protocol::Resp3)
 }
 
 impl Subscriber {
@@ -56,27 +85,66 @@ impl Subscriber {
 
     // ---- Changes of subscriptions. ----
 
-    /// The write for a change that the session has made, or `None` if it is confirmed at once.
-    pub fn write_for(&mut self, request: SubscriptionRequest, view: View) -> Option<Proposal> {
-        let SubscriptionRequest { edit, is_for_sentinel } = request;
+    /// Whether a change that the session has made is confirmed at once, without the cluster.
+    pub fn keeps_local(&mut self, request: &SubscriptionRequest, view: View) -> bool {
         let is_recordable = view.settings.version() >= since::CHANNELS && !self.is_unavailable();
-        let is_added = matches!(edit, SubscriptionEdit::Add(..));
-        if is_for_sentinel && (self.is_provisional || is_added && !is_recordable) {
+        let is_added = matches!(request.edit, SubscriptionEdit::Add(..));
+        let is_local =
+            request.is_for_sentinel && (self.is_provisional || is_added && !is_recordable);
+        if is_local {
             self.make_provisional();
-            return None;
         }
-        self.number += 1;
-        let (client, number) = (view.id.0, self.number);
-        let update = SubscriptionUpdate::Edit { client, number, edit };
-        Some(update.into_proposal(self.status.host))
+        is_local
     }
 
-    /// The last `write_for` has taken the last place in the reply queue.
-    pub fn await_confirmation(&mut self, confirmation: Response, is_optional: bool, view: View) {
-        let (slot, number) = (Slot(view.replies.next_slot().0 - 1), self.number);
-        let confirmation = Some(confirmation);
-        let pending = PendingChange { slot, number, confirmation, is_answered: false, is_optional };
-        self.pending.push_back(pending);
+    /// Returns the slot for the request of a read index, if the change needs one, and the write
+    /// that must take the next slot.
+    pub fn begin(
+        &mut self,
+        SubscriptionRequest { edit, is_for_sentinel }: SubscriptionRequest,
+        confirmation: Response,
+        view: View,
+    ) -> (Option<Slot>, Proposal) {
+        self.number += 1;
+        let (client, number) = (view.id.0, self.number);
+        if view.replies.has_write_from(self.last_change.map_or(Slot(0), |it| Slot(it.0 + 1))) {
+            self.writes_end = Some(view.replies.next_slot());
+        }
+        // It must not get the messages of its own earlier writes, so it then begins at its entry.
+        let follows_write = self.writes_end.is_some_and(|it| !view.replies.has_reached(it));
+        let start = match &edit {
+            SubscriptionEdit::Add(kind, names) if !follows_write => {
+                self.status.listen((view.id, number), (*kind, names.clone()));
+                let silent = PendingReply::new(Protocol::Silence, 0, None);
+                let purpose = Purpose::SubscriptionStart;
+                Some(view.replies.push(PendingReply { purpose, ..silent }))
+            }
+            _ => None,
+        };
+        self.pending.push_back(PendingChange {
+            slot: *self.last_change.insert(view.replies.next_slot()),
+            number,
+            confirmation: Some(confirmation),
+            is_answered: false,
+            is_optional: is_for_sentinel,
+            is_removal: !matches!(edit, SubscriptionEdit::Add(..)),
+            start: 0,
+        });
+        (start, SubscriptionUpdate::Edit { client, number, edit }.into_proposal(self.status.host))
+    }
+
+    /// Takes the read index. Without one, the subscription begins at its entry.
+    pub fn complete_start(&mut self, own_slot: Slot, answer: &Answer, view: View) {
+        let start = match answer {
+            Answer::Done(Reply::Integer(index)) => index.cast_unsigned(),
+            _ => u64::MAX,
+        };
+        let slot = Slot(own_slot.0 + 1);
+        if let Ok(at) = self.pending.binary_search_by_key(&slot, |it| it.slot) {
+            self.pending[at].start = start;
+        }
+        view.replies.drop_collected(|it| it.slot == slot && it.index <= start);
+        view.replies.respond(own_slot, Response::Reply(Reply::Ok));
     }
 
     /// Takes the gateway's answer to a change of subscriptions.
@@ -88,14 +156,13 @@ impl Subscriber {
         let is_done = matches!(answer, Answer::Done(Reply::Ok));
         let mut decision = None;
         if let Some(confirmation) = pending.confirmation.take_if(|_| !is_done) {
+            view.replies.drop_collected(|it| it.slot == slot);
+            let is_rejected = matches!(&answer, Answer::Done(it) if it.as_refused().is_none());
             if pending.is_optional && !matches!(answer, Answer::Done(_)) {
                 self.make_provisional();
                 view.replies.respond(slot, confirmation);
             } else {
-                // Libraries resubscribe after a disconnection, but give up after an error.
-                let protocol = view.session.message_protocol().filter(|_| self.has_subscribed());
-                let is_silent = matches!(protocol, Some(Protocol::Resp2 | Protocol::Resp3))
-                    && !matches!(answer, Answer::Done(_));
+                let is_silent = !is_rejected && !takes_refusals(view.replies.protocol(slot));
                 let error = Response::Reply(to_reply(answer));
                 view.replies.respond(slot, if is_silent { Response::Nothing } else { error });
                 decision = Some(self.end(None));
@@ -126,17 +193,45 @@ impl Subscriber {
 
     // ---- Messages. ----
 
-    /// Queues a published message, ahead of the replies that are pending. Returns whether it did.
-    pub fn push_message(&self, message: &Reply, view: &mut View) -> bool {
-        let Subscriber { confirmed, is_provisional, has_ended, .. } = *self;
+    /// Queues the message of the entry at `index`, for the subscription that the change with this
+    /// number has added. Returns whether it did.
+    pub fn push_message(
+        &mut self,
+        (number, index): (u64, u64),
+        message: &Reply,
+        view: &mut View,
+    ) -> bool {
         // A provisional subscriber may have unsubscribed without the cluster's knowledge.
-        let confirmed =
-            confirmed.filter(|_| view.takes_messages() && !has_ended && !is_provisional);
-        let Some((protocol, confirmed)) = view.session.message_protocol().zip(confirmed) else {
+        let is_listening = view.takes_messages() && !self.has_ended && !self.is_provisional;
+        let Some(protocol) = view.session.message_protocol().filter(|_| is_listening) else {
             return false;
         };
-        view.replies.push_after(Some(confirmed), protocol, message);
+        let at = self.pending.binary_search_by_key(&number, |it| it.number).ok();
+        let unconfirmed = at.map(|at| &self.pending[at]).filter(|it| it.confirmation.is_some());
+        if unconfirmed.is_some_and(|it| index <= it.start) {
+            return false;
+        }
+        let collected = unconfirmed.map(|it| Collected { slot: it.slot, index });
+        let subscribed = collected.map(|it| it.slot).or(self.confirmed);
+        self.collecting = self.collecting.max(collected.map(|it| it.slot));
+        view.replies.push_after(self.place_of_message(subscribed), protocol, message, collected);
         true
+    }
+
+    /// The reply that a message must follow. It stays behind the collected messages, to keep the
+    /// order of the log, but ahead of the next removal, which may end its subscription.
+    fn place_of_message(&self, subscribed: Option<Slot>) -> Option<Slot> {
+        let Some(last) = self.collecting.filter(|it| Some(*it) > subscribed) else {
+            return subscribed;
+        };
+        let mut removals = self.pending.iter().filter(|it| it.is_removal);
+        let next = removals.find(|it| Some(it.slot) > subscribed);
+        Some(next.map_or(last, |it| last.min(Slot(it.slot.0.saturating_sub(1)))))
+    }
+
+    /// Messages have been lost. The unconfirmed subscriptions begin after that gap.
+    pub fn restart_collecting(&self, view: View) {
+        view.replies.drop_collected(|it| Some(it.slot) > self.confirmed);
     }
 
     // ---- Queries. ----

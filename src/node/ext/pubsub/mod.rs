@@ -7,8 +7,8 @@
 //! ```
 //!
 //! A change of subscriptions goes through the log like a message, and both leave the queue in log
-//! order. A subscriber therefore gets exactly the messages whose entries lie between those of its
-//! SUBSCRIBE and its UNSUBSCRIBE. Replayed entries lie before every subscription of this process.
+//! order. A subscriber gets the messages from the read index of its SUBSCRIBE ([`connection`]) up
+//! to the entry of its UNSUBSCRIBE. Replayed entries lie before every subscription of this process.
 
 pub(crate) mod arrival_order;
 pub(crate) mod connection;
@@ -26,10 +26,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 pub use self::index::SubscriberIndex;
+use self::index::{Listener, Requested};
 use crate::config::limits::MESSAGE_OVERHEAD_BYTES;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
-use crate::kv::store::{Channels, Effect, Event, Host};
+use crate::kv::store::{Effect, Event, Host};
 use crate::node::client::Client;
 use crate::node::clock;
 use crate::node::context::{Node, Setup};
@@ -75,7 +76,8 @@ pub fn tick(node: &Node, has_other_listeners: bool) {
         Err(_) => has_other_listeners,
     };
     let has_items = || queue.try_lock().is_some_and(|queue| !queue.items.is_empty());
-    publisher.start_if(|| must_disconnect() || status.has_provisional.load(Relaxed) || has_items());
+    let has_unrecorded = || status.has_provisional.load(Relaxed) || status.is_collecting();
+    publisher.start_if(|| must_disconnect() || has_unrecorded() || has_items());
     reporter.start_if(|| !hosts.lock().is_empty() || !closed.lock().is_empty());
 }
 
@@ -123,6 +125,22 @@ pub struct PubSubStatus {
     pub is_cluster_replica: AtomicBool,
     /// A connection may have a pattern that the cluster has not recorded.
     pub has_provisional: AtomicBool,
+    /// The subscriptions that have been read, until the publisher adds them to its index.
+    requested: Mutex<Vec<(Listener, Requested)>>,
+    /// The number of requests that wait for their entries, in `requested` or in the index.
+    unrecorded: AtomicUsize,
+}
+
+impl PubSubStatus {
+    /// From now on, the publisher passes these subscriptions' messages to the connection.
+    fn listen(&self, listener: Listener, requested: Requested) {
+        self.unrecorded.fetch_add(1, Relaxed);
+        self.requested.lock().push((listener, requested));
+    }
+
+    fn is_collecting(&self) -> bool {
+        self.unrecorded.load(Relaxed) > 0
+    }
 }
 
 /// What the publisher takes from the queue.
@@ -164,13 +182,13 @@ impl PubSub {
     ) {
         self.notifications.store(machine.notifications().bits(), Relaxed);
         if restored_at.is_some() || events.iter().any(Event::is_message) {
-            self.append(events, machine.channels(), restored_at);
+            self.append(events, machine, restored_at);
         }
     }
 
-    /// Moves the messages and the changes of subscriptions from `events` to the queue. `channels`
-    /// is the table after the events.
-    fn append(&self, events: &mut Vec<Event>, channels: &Channels, restored_at: Option<u64>) {
+    /// Moves the messages and the changes of subscriptions from `events` to the queue.
+    fn append(&self, events: &mut Vec<Event>, machine: &StateMachine, restored_at: Option<u64>) {
+        let (channels, offset) = (machine.channels(), machine.cluster().index_offset());
         let host_of = |event: &Event| match &event.effect {
             Effect::Subscriptions(change) => Some(change.host),
             _ => None,
@@ -180,6 +198,7 @@ impl PubSub {
         }
         let own = self.status.host;
         let concerns_a_subscriber = channels.clients(own).next().is_some()
+            || self.status.is_collecting()
             || events.iter().any(|event| host_of(event) == Some(own))
             || restored_at.is_some() && self.publisher.is_started();
         if !concerns_a_subscriber {
@@ -192,8 +211,9 @@ impl PubSub {
         if !is_full {
             queue.full_since = None;
         }
-        for event in events.extract_if(.., |event| event.is_message()) {
+        for mut event in events.extract_if(.., |event| event.is_message()) {
             queue.items.extend(restore.take_if(|at| *at < event.index).map(|_| Item::Restored));
+            event.index = event.index.saturating_sub(offset); // a read index has no offset
             match &event.effect {
                 Effect::Subscriptions(change) if change.host != own => {}
                 Effect::Subscriptions(_) => queue.items.push(Item::Event(event)),

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use std::{iter, mem};
 
 use super::connection::Subscriber;
+use super::index::Listener;
 use super::{Item, SubscriberIndex};
 use crate::config::limits::PATTERN_STEPS_MAX;
 use crate::kv::bytes::Bytes;
@@ -55,7 +56,8 @@ pub struct Publisher {
 /// Deliveries that are collected so that each connection is locked and written to once.
 #[derive(Default)]
 struct Round {
-    pushes: Vec<Reply>,
+    /// Each message with the index of its entry.
+    pushes: Vec<(u64, Reply)>,
     /// With a fixed hash, so that a simulated run repeats.
     deliveries: HashMap<ClientId, Vec<Delivery>, foldhash::fast::FixedState>,
     count: usize,
@@ -63,20 +65,22 @@ struct Round {
 }
 
 enum Delivery {
-    /// The message at this position in `Round::pushes`.
-    Message(usize),
+    /// The message at this position in `Round::pushes`, for the request with this number.
+    Message(usize, u64),
     /// The confirmation of the connection's request with this number.
     Confirmation(u64),
 }
 
 impl Round {
-    fn add(&mut self, parts: &[&Bytes], clients: &BTreeSet<ClientId>) {
+    fn add(&mut self, index: u64, parts: &[&Bytes], listeners: &BTreeSet<Listener>) {
         let push = Reply::List(parts.iter().map(|part| Reply::Value((*part).clone())).collect());
-        for client in clients {
-            self.deliveries.entry(*client).or_default().push(Delivery::Message(self.pushes.len()));
+        let mut last = None;
+        for &(client, number) in listeners.iter().filter(|it| last.replace(it.0) != Some(it.0)) {
+            let delivery = Delivery::Message(self.pushes.len(), number);
+            self.deliveries.entry(client).or_default().push(delivery);
         }
-        (self.count, self.bytes) = (self.count + clients.len(), self.bytes + push.heap_bytes());
-        self.pushes.push(push);
+        (self.count, self.bytes) = (self.count + listeners.len(), self.bytes + push.heap_bytes());
+        self.pushes.push((index, push));
     }
 }
 
@@ -97,6 +101,10 @@ impl Publisher {
 
     pub fn pass_on_queue(&mut self) {
         let (items, bytes) = self.node.pubsub.queue.lock().take();
+        // After the items, so that each request is known before its entry.
+        let requested = mem::take(&mut *self.node.pubsub.status.requested.lock());
+        requested.into_iter().for_each(|(listener, names)| self.index.listen(listener, names));
+        let unrecorded = self.index.unrecorded().len();
         for item in items {
             self.take(item);
             let Round { bytes, count, .. } = self.round;
@@ -108,26 +116,28 @@ impl Publisher {
         self.node.pubsub.undelivered_bytes.fetch_sub(bytes, Relaxed);
         if clock::since(self.checked_at) >= CHECK_INTERVAL {
             self.check_health();
+            self.withdraw_closed();
         }
+        let ended = unrecorded - self.index.unrecorded().len();
+        self.node.pubsub.status.unrecorded.fetch_sub(ended, Relaxed);
     }
 
     fn take(&mut self, item: Item) {
         match item {
-            Item::Event(Event { key, effect, .. }) => match effect {
-                Effect::Message(message) => self.publish(&key, &message),
+            Item::Event(Event { index, key, effect, .. }) => match effect {
+                Effect::Message(message) => self.publish(index, &key, &message),
                 Effect::ShardMessage(message) => {
-                    if let Some(clients) = self.index.of(SubscriptionKind::Shard).get(&key) {
-                        self.round
-                            .add(&[&"smessage".into(), &copy(&key), &copy(&message)], clients);
+                    if let Some(listeners) = self.index.of(SubscriptionKind::Shard).get(&key) {
+                        let parts = [&"smessage".into(), &copy(&key), &copy(&message)];
+                        self.round.add(index, &parts, listeners);
                     }
                 }
                 Effect::Subscriptions(change) => self.change(&change),
-                _ => self
-                    .end(self.index.clients(), "this server could not keep up with the messages"),
+                _ => self.skip("this server could not keep up with the messages"),
             },
             Item::Restored => {
-                let clients = mem::take(&mut self.index).clients();
-                self.end(clients, "this server has skipped entries to catch up");
+                self.skip("this server has skipped entries to catch up");
+                self.index.clear_recorded();
             }
             // The entries of these subscriptions were skipped, so they were never confirmed.
             Item::Recorded(clients) => {
@@ -138,11 +148,27 @@ impl Publisher {
         }
     }
 
-    fn publish(&mut self, channel: &Bytes, message: &Bytes) {
+    /// Messages have been lost.
+    fn skip(&mut self, reason: &str) {
+        self.finish_round();
+        self.end(self.index.clients(), reason);
+        for client in self.index.unrecorded().filter_map(|(id, _)| self.node.clients.get(id)) {
+            client.with_connection(|it| it.with_subscriber(|it, view| it.restart_collecting(view)));
+        }
+    }
+
+    /// The entry of a request may never be applied, but then its connection is closed.
+    fn withdraw_closed(&mut self) {
+        let is_closed = |(id, _): &Listener| self.node.clients.get(*id).is_none();
+        let closed: Vec<Listener> = self.index.unrecorded().filter(is_closed).collect();
+        closed.into_iter().for_each(|listener| self.index.withdraw(listener));
+    }
+
+    fn publish(&mut self, index: u64, channel: &Bytes, message: &Bytes) {
         let mut copies = None;
         let mut add = |head: &[&Bytes], clients| {
             let (channel, message) = copies.get_or_insert_with(|| (copy(channel), copy(message)));
-            self.round.add(&[head, &[channel, message]].concat(), clients);
+            self.round.add(index, &[head, &[channel, message]].concat(), clients);
         };
         if let Some(clients) = self.index.of(SubscriptionKind::Channel).get(channel) {
             add(&[&"message".into()], clients);
@@ -152,7 +178,7 @@ impl Publisher {
             match glob::match_within(pattern, channel, PATTERN_STEPS_MAX).0 {
                 Some(true) => add(&[&"pmessage".into(), pattern], clients),
                 Some(false) => {}
-                None => undecided.extend(clients),
+                None => undecided.extend(clients.iter().map(|it| it.0)),
             }
         }
         self.end(undecided, "one of its patterns takes too long to match");
@@ -189,8 +215,10 @@ impl Publisher {
                 for delivery in &deliveries {
                     match *delivery {
                         _ if is_too_slow => is_abandoned = true,
-                        Delivery::Message(at) => {
-                            messages += u64::from(subscriber.push_message(&pushes[at], &mut view))
+                        Delivery::Message(at, number) => {
+                            let (index, push) = &pushes[at];
+                            let origin = (number, *index);
+                            messages += u64::from(subscriber.push_message(origin, push, &mut view))
                         }
                         Delivery::Confirmation(number) => {
                             is_abandoned |= !subscriber.confirm(number, &mut view)
@@ -205,7 +233,7 @@ impl Publisher {
                 }
                 Some(client) => self.send(&client),
                 None => {
-                    is_abandoned = deliveries.iter().any(|it| !matches!(it, Delivery::Message(_)))
+                    is_abandoned = deliveries.iter().any(|it| !matches!(it, Delivery::Message(..)))
                 }
             }
             pubsub.delivered.fetch_add(messages, Relaxed);

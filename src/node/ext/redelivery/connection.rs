@@ -15,7 +15,7 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{Action, PopHold, Statement};
 use crate::node::client::connection::View;
 use crate::node::client::reply_queue::ReplyQueue;
-use crate::protocol::Session;
+use crate::protocol::{Protocol, Session};
 use crate::server::gateway::Slot;
 use crate::server::redelivery::HELD_MS_MAX;
 use crate::transport::send_queue::SendQueue;
@@ -123,7 +123,8 @@ impl Pops {
         let is_usual = self.setting != RedeliverPops::Never && version >= since::DISCARDED_POPS;
         let is_strict = may_be_gone
             || self.setting == RedeliverPops::InDoubt && statements.iter().any(pops_in_order);
-        if !(is_usual || is_strict && version >= since::REDELIVERY) || view.replies.is_silent(slot)
+        if !(is_usual || is_strict && version >= since::REDELIVERY)
+            || view.replies.protocol(slot) == Protocol::Silence
         {
             return Ok(None);
         }

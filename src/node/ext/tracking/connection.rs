@@ -143,7 +143,7 @@ impl Tracker {
         if self.excess_bytes > EXCESS_BYTES_MAX {
             return Some(Close::TooSlow("its invalidations"));
         }
-        view.replies.push_after(after, protocol, &message);
+        view.replies.push_after(after, protocol, &message, None);
         None
     }
 }

@@ -50,7 +50,8 @@ impl Gateway {
         request: &RequestKind,
         footprint: Footprint,
     ) -> Option<Refusal> {
-        let needs_leader = matches!(request, RequestKind::Write(_) | RequestKind::Read(_));
+        use RequestKind::{Read, ReadIndex, Write};
+        let needs_leader = matches!(request, Write(_) | Read(_) | ReadIndex);
         if self.stopping {
             Some(Refusal::Stopping)
         } else if self.leader_wait_expired && needs_leader {

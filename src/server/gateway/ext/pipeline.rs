@@ -36,8 +36,8 @@ impl Gateway {
         refusal: Refusal,
     ) {
         if self.is_followed_by_sent_write(client, first) {
-            // Only a piggybacked read gets here. The write cannot be recalled, so the answer must
-            // not invite the client to send the pipeline again.
+            // Only a piggybacked read or a read index gets here. The write cannot be recalled, so
+            // the answer must not invite the client to send the pipeline again.
             coverage::reached(Branch::PipelineUnknown);
             return self.answer_alone(client, first, Answer::Unknown);
         }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::Rules;
 use super::reads::Arrival;
 use crate::kv::ReadClock;
-use crate::kv::reply::ReadResult;
+use crate::kv::reply::{ReadResult, Reply};
 use crate::kv::request::Growth;
 use crate::raft::types::Index;
 use crate::server::apply::Task;
@@ -27,6 +27,8 @@ pub(super) struct Requests {
 #[derive(Debug, Default)]
 struct Unanswered {
     is_write: bool,
+    /// It only asks for a read index.
+    wants_index: bool,
     /// Only for a linearizable read.
     arrival: Option<Arrival>,
     must_be_refused: bool,
@@ -67,9 +69,12 @@ impl Rules<'_> {
     pub(crate) fn on_submit(&mut self, client: ClientId, slot: Slot, request: &Request) {
         let is_write = matches!(request.kind, RequestKind::Write(_));
         let grows_store = is_write && request.cost.growth != Growth::NONE;
+        let wants_index = request.kind == RequestKind::ReadIndex;
+        let is_read = wants_index || matches!(request.kind, RequestKind::Read(_));
         let unanswered = Unanswered {
             is_write,
-            arrival: matches!(request.kind, RequestKind::Read(_)).then(|| self.arrival()),
+            wants_index,
+            arrival: is_read.then(|| self.arrival()),
             must_be_refused: grows_store && self.own.requests.was_full && self.is_full(),
             submitted_at: self.own.requests.ticks,
             ..Unanswered::default()
@@ -158,7 +163,12 @@ impl Rules<'_> {
             return;
         }
         self.require(!request.must_be_refused, "A full cluster refuses to grow", detail);
-        if answer.is_done() {
+        if let (true, Some(arrival), Answer::Done(Reply::Integer(index))) =
+            (request.wants_index, request.arrival, answer)
+        {
+            let violated = self.violated_by_read(arrival, Index(index.cast_unsigned()), None);
+            self.require(violated.is_none(), "A subscription gets no earlier message", detail);
+        } else if answer.is_done() {
             self.require(request.is_executed, "A result comes from the state machine", detail);
             if let Some(property) = request.violated {
                 self.require(false, property, detail);

@@ -3,7 +3,8 @@
 //! - A caching client is told about every change to a key that it has read. So whenever nothing is
 //!   on its way, its cache agrees with its server.
 //! - A subscriber gets the messages, and a feed the changes, that its server applies from their
-//!   start on: all of them and in order, until the connection ends.
+//!   start on: all of them and in order, until the connection ends. A subscription starts after its
+//!   read index, or at its entry if that is earlier.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,6 +16,7 @@ use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
 use crate::kv::store::{Change, Effect, Event};
+use crate::server::gateway::Answer;
 use crate::sim::base::{CheckResult, Feature, HostId, Violation, ensure};
 use crate::sim::workload::{ClientRequest, Outcome};
 use crate::sim::world::World;
@@ -38,6 +40,10 @@ pub(in crate::sim::world) struct Listener {
     feature: Feature,
     /// The first index that it listens to, once that is known.
     from: Option<u64>,
+    /// The answer to the request that a subscription has made for its start.
+    read_index: Option<u64>,
+    /// What clients see added to every index.
+    index_offset: u64,
     /// Its server has skipped entries since then, so nothing later may arrive.
     skipped_to: Option<u64>,
     /// What its server has applied and it has yet to receive, with the index of each.
@@ -60,8 +66,9 @@ impl World {
             let (number, leaves) = (self.links.random.pick(&open), self.links.random.chance(2_000));
             return if leaves { self.leave_link(number, Leaving::Closes) } else { Ok(()) };
         }
+        let (from, read_index, skipped_to, expected) = Default::default();
         let listener =
-            Listener { feature, from: None, skipped_to: None, expected: VecDeque::new() };
+            Listener { feature, from, read_index, index_offset: 0, skipped_to, expected };
         let number = self.open_link(host, Role::Listener(listener));
         let line = match feature {
             Feature::Channels => format!("SUBSCRIBE {CHANNEL}"),
@@ -78,10 +85,13 @@ impl World {
         restored_at: Option<u64>,
         events: &[Event],
     ) {
+        let index_offset = self.process(host).state.cluster().index_offset();
         for link in self.links.all.values_mut().filter(|link| link.host == host) {
             let Role::Listener(listener) = &mut link.role else { continue };
+            listener.index_offset = index_offset;
+            let mut restored_at = restored_at;
             for event in events {
-                listener.skip(restored_at.filter(|at| *at < event.index));
+                listener.skip(restored_at.take_if(|at| *at < event.index));
                 listener.expect(link.id.0, event);
             }
             listener.skip(restored_at);
@@ -91,6 +101,9 @@ impl World {
 
 impl Listener {
     fn skip(&mut self, to: Option<u64>) {
+        if to.is_some() && self.feature == Feature::Channels && self.from.is_none() {
+            self.expected.clear();
+        }
         let is_subscribed = |to: &u64| self.from.is_some_and(|from| from <= *to);
         self.skipped_to = self.skipped_to.or(to.filter(is_subscribed));
     }
@@ -104,9 +117,7 @@ impl Listener {
             Effect::Subscriptions(it) if it.request.is_some_and(|it| it.0 == client) => {
                 return self.from = Some(*index);
             }
-            Effect::Message(text)
-                if !is_feed && self.from.is_some() && **key == *CHANNEL.as_bytes() =>
-            {
+            Effect::Message(text) if !is_feed && **key == *CHANNEL.as_bytes() => {
                 Reply::List(["message".into(), key.clone(), text.clone()].map(Reply::Value).into())
             }
             _ if !is_feed || !key.starts_with(PREFIX.as_bytes()) || self.from > Some(*index) => {
@@ -125,9 +136,17 @@ impl Link {
     pub(super) fn begin_listening(&mut self, reply: &[u8]) {
         let digits = str::from_utf8(reply).ok().and_then(|it| it.strip_prefix(':'));
         let from = digits.and_then(|it| it.trim_end().parse().ok());
-        if let (Role::Listener(listener), Some(from)) = (&mut self.role, from) {
-            listener.from = Some(from);
-            listener.expected.retain(|(index, _)| *index >= from);
+        let Role::Listener(listener) = &mut self.role else { return };
+        let after_read_index = listener.read_index.map(|it| it + listener.index_offset + 1);
+        listener.from = from.or(listener.from.into_iter().chain(after_read_index).min());
+        listener.expected.retain(|(index, _)| Some(*index) >= listener.from);
+    }
+
+    pub(super) fn take_read_index(&mut self, answer: &Answer) {
+        if let (Role::Listener(listener), Answer::Done(Reply::Integer(index))) =
+            (&mut self.role, answer)
+        {
+            listener.read_index = Some(index.cast_unsigned());
         }
     }
 

@@ -58,6 +58,10 @@ impl World {
         link.parsed += count as usize;
         for Submitted { slot, request, later, merged } in submitted {
             let is_write = matches!(request.kind, RequestKind::Write(_));
+            if request.kind == RequestKind::ReadIndex {
+                link.start_slots.insert(slot);
+                continue;
+            }
             link.in_gateway.insert(slot, (process.ticks, is_write));
             let Some(first) = later.map(|later| link.parsed - 1 - later) else { continue };
             for position in 0..=merged {
@@ -83,6 +87,10 @@ impl World {
         let Answered { client, slot, answer } = it;
         let Some(number) = self.link_at(host, *client) else { return Ok(()) };
         let (is_scarce, link) = (self.process(host).memory.is_scarce(), self.link(number));
+        if link.start_slots.remove(slot) {
+            link.take_read_index(answer);
+            return Ok(());
+        }
         if let Role::Consumer(wait) = link.role
             && !link.in_gateway.contains_key(slot)
         {

@@ -264,13 +264,10 @@ fn refusals_reach_a_tls_client_inside_tls() {
     let mut idle = wait_for("the server listens", LEADER_TIMEOUT, connect);
     let mut eager = open(&cluster);
     eager.send("PING\n");
-    let message = read_to_clean_end(&mut eager);
+    let message = eager.line();
     assert!(message.starts_with("-LOADING this server is starting"), "{message}");
     drop(fs::OpenOptions::new().write(true).open(&segment).expect("open the pipe"));
-    let _served = wait_for("the recovery ends", REPLY_TIMEOUT, || {
-        let mut client = open(&cluster);
-        (client.call("PING") == "+PONG").then_some(client)
-    });
+    wait_for("the recovery ends", REPLY_TIMEOUT, || (eager.call("PING") == "+PONG").then_some(()));
     assert_eq!(idle.call("PING"), "+PONG");
 
     let mut others: Vec<_> = (0..4).map(|_| open(&cluster)).collect();

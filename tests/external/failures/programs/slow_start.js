@@ -1,20 +1,19 @@
 'use strict';
 // Begins its work at a server that is starting, prints "waiting", and exits with 0 once it is done.
-// Arguments: the package, the kind of server, the port, and the password if there is one.
+// Arguments: the package, the port, and the password if there is one.
 const assert = require('node:assert');
 const { once } = require('node:events');
 const { setTimeout: sleep } = require('node:timers/promises');
 
-const [name, server, port, password] = process.argv.slice(2);
+const [name, port, password] = process.argv.slice(2);
 const library = require(name);
 
-// Only with Redis must a program be prepared for LOADING.
 async function write(client) {
   for (;;) {
     try {
       return assert.equal(await client.set('key', 'value'), 'OK');
     } catch (error) {
-      assert(server === 'redis' && error.message.startsWith('LOADING'), error);
+      assert(error.message.startsWith('LOADING'), error);
       await sleep(100);
     }
   }
@@ -22,7 +21,7 @@ async function write(client) {
 
 async function withIoredis() {
   const connect = (options) =>
-    new library({ port, password, host: '127.0.0.1', db: 1, ...options }).on('error', () => {});
+    new library({ port, password, host: '127.0.0.1', db: 1, ...options }).on('close', assert.fail);
   // Bull requires these options of its subscriber.
   const subscriber = connect({ enableReadyCheck: false, maxRetriesPerRequest: null });
   const writer = connect({ maxRetriesPerRequest: 8 });
@@ -38,7 +37,7 @@ async function withIoredis() {
 
 async function withNodeRedis() {
   const options = { socket: { port, host: '127.0.0.1' }, password, database: 1 };
-  const connect = () => library.createClient(options).on('error', () => {}).connect();
+  const connect = () => library.createClient(options).connect();
   const work = [connect().then(write), connect().then((it) => it.subscribe(name, () => {}))];
   console.log('waiting');
   await Promise.all(work);

@@ -8,7 +8,7 @@ import time
 import redis
 import redis.asyncio
 
-protocol, _, port, *password = sys.argv[1:]
+protocol, port, *password = sys.argv[1:]
 options = {
     "host": "127.0.0.1",
     "port": int(port),
@@ -26,6 +26,6 @@ for request in (client.ping, lambda: asyncio.run(redis.asyncio.Redis(**options).
         sys.exit(f"a starting server has replied {request()}")
 print("waiting", flush=True)
 while True:
-    with contextlib.suppress(redis.ConnectionError):
+    with contextlib.suppress(redis.BusyLoadingError):
         sys.exit(not client.set("key", "value"))
     time.sleep(0.1)

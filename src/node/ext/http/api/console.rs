@@ -120,7 +120,7 @@ fn run(
     call.connection.wait_with_descriptor(|| {
         let (socket, own_end) = ClientSocket::relayed(call.is_local())
             .map_err(|error| Response::text(503, format!("cannot open a socket: {error}")))?;
-        client_acceptor::admit(node, socket, call.caller.address);
+        client_acceptor::admit(node, socket, call.caller.address, Default::default());
         let mut relay = Relay::new(own_end);
         if let Some(credentials) = Credentials::of(call.request)
             && let Err(refusal) = relay.log_in(&credentials)
