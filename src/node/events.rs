@@ -44,7 +44,7 @@ pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Insta
         pubsub: pubsub::connection::Subscriber::new(&node.pubsub.status),
         redelivery: redelivery::connection::Pops::new(&node.redelivery),
         scripts: Arc::clone(&node.scripts),
-        sentinel: SentinelClient { server: Arc::clone(&node.sentinel), has_written: false },
+        sentinel: SentinelClient::new(&node.sentinel),
         tracking: Default::default(),
     };
     let replies = ReplyQueue::new(limits, budget, &node.stats, now);
@@ -257,6 +257,11 @@ pub fn reload(node: &Node) {
 pub fn stopping(node: &Node) {
     node.readiness.stop();
     node.faults.stop();
+}
+
+/// The server is about to refuse all requests. Returns whether it should wait for clients to leave.
+pub fn send_clients_away(node: &Node) -> bool {
+    sentinel::send_away::before_stop(node)
 }
 
 /// Whether a graceful shutdown should wait, although all requests are answered.

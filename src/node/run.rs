@@ -129,18 +129,19 @@ fn stop(
     events::stopping(node);
     log::info!("signal={signal}: stops accepting connections, finishing pending requests");
     service_manager::report_stopping();
-    port.stop_accepting();
     node.links.say_goodbye();
-    let is_busy = || events::has_unfinished_work(node);
-    let (Node { server, links, clients, .. }, mut output) = (node, LastOutput::default());
-    let result = shutdown::stop_gracefully(
-        server,
-        links,
-        clients,
-        || output.pass_on(node),
-        is_busy,
-        reasons,
-    );
+    let mut output = LastOutput::default();
+    let hooks = shutdown::Hooks {
+        // Until the leadership has moved, the other servers name this one to new connections.
+        send_clients_away: &|| {
+            port.stop_accepting();
+            events::send_clients_away(node)
+        },
+        pass_on_output: &mut || output.pass_on(node),
+        has_unfinished_work: &|| events::has_unfinished_work(node),
+    };
+    let result =
+        shutdown::stop_gracefully(&node.server, &node.links, &node.clients, hooks, reasons);
     node.links.wait_for_goodbyes();
     events::stopped(node, result)
 }

@@ -10,7 +10,9 @@ use raft_server::raft::message::{AppendEntries, HeartbeatSeq, Message};
 use raft_server::raft::types::{Entry, EntryId, Index, Payload, ServerId, Term, Timestamp};
 use rustix::process::Signal;
 
-use crate::support::{Cluster, Connection, LEADER_TIMEOUT, Load, let_load_run, wait_for};
+use crate::support::{
+    Cluster, Connection, LEADER_TIMEOUT, Load, Protocol, REPLY_TIMEOUT, let_load_run, wait_for,
+};
 
 /// S67: under load, the server exits with code 0 within 5 s and loses nothing. It ignores SIGHUP,
 /// which a closing terminal sends.
@@ -37,6 +39,25 @@ fn sigterm_shuts_a_server_down_gracefully() {
     cluster.leader();
     cluster.assert_expired(&observed.expiring_keys());
     cluster.assert_servers_equal(&load.keys);
+}
+
+/// Redis libraries connect again by themselves, but pass a refusal on to the program.
+#[test]
+fn a_stopping_server_ends_a_redis_connection_without_refusing_a_request() {
+    let cluster = Cluster::start(1);
+    let open = || Connection::try_open(&cluster.address(1), Protocol::Resp, REPLY_TIMEOUT);
+    let (mut idle, mut busy) = (open().expect("connect"), open().expect("connect"));
+    assert_eq!(cluster.client(1).retry(&format!("SETRANGE large {} x", (1 << 20) - 1)), ":1048576");
+    // Its unread replies keep the server running for seconds.
+    let mut slow_reader = Connection::open(&cluster.address(1));
+    slow_reader.send(&"GET large\n".repeat(32));
+    assert_eq!([idle.call("PING"), busy.call("PING")], ["+PONG", "+PONG"]);
+    cluster.signal(1, Signal::TERM);
+    let request = Protocol::Resp.encode("INCR n");
+    while let Ok(reply) = busy.try_send(&request).and_then(|()| busy.try_reply()) {
+        assert!(reply[0].starts_with(':'), "{reply:?}");
+    }
+    assert_eq!(idle.read_to_end(), "");
 }
 
 /// The leader steps down for lack of a quorum. That must not be mistaken for a completed transfer.

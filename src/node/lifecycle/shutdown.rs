@@ -29,6 +29,9 @@ pub const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(4500);
 
+/// For how long a client that always has a request in progress is served, before it gets refusals.
+const LEAVING_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// If no feed ends for this long, the remaining ones are not being read.
 const FEED_END_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -87,22 +90,32 @@ pub fn exit_on_panic(logger: Logger) {
     }));
 }
 
-/// Transfers leadership, then answers the requests that were accepted, and waits for the features
-/// to finish their work. Returns early at a second signal, and with an error if the disk fails in
-/// the meantime. `pass_on_output` returns whether unread output is still worth waiting for.
+/// What a graceful shutdown needs from the rest of the server.
+pub struct Hooks<'a> {
+    /// Makes clients go to another server. Returns whether that is still in progress.
+    pub send_clients_away: &'a dyn Fn() -> bool,
+    /// Returns whether unread output is still worth waiting for.
+    pub pass_on_output: &'a mut dyn FnMut() -> bool,
+    pub has_unfinished_work: &'a dyn Fn() -> bool,
+}
+
+/// Transfers leadership, lets the clients leave, answers the requests that were accepted, and waits
+/// for the features to finish their work. Returns early at a second signal, and with an error if the
+/// disk fails in the meantime.
 pub fn stop_gracefully(
     server: &SharedServer,
     links: &Links,
     clients: &Clients,
-    pass_on_output: impl FnMut() -> bool,
-    has_unfinished_work: impl Fn() -> bool,
+    hooks: Hooks<'_>,
     reasons: &Receiver<ShutdownReason>,
 ) -> Result<(), ServeError> {
     let shutdown = Shutdown { server, reasons, deadline: Instant::now() + SHUTDOWN_TIMEOUT };
     let run = || {
         shutdown.transfer_leadership(links)?;
-        shutdown.drain(clients, pass_on_output)?;
-        shutdown.wait_until(|| !has_unfinished_work())
+        let deadline = Instant::now() + LEAVING_TIMEOUT;
+        shutdown.wait_until(|| !(hooks.send_clients_away)() || Instant::now() > deadline)?;
+        shutdown.drain(clients, hooks.pass_on_output)?;
+        shutdown.wait_until(|| !(hooks.has_unfinished_work)())
     };
     let result = run().break_value().unwrap_or(Ok(()));
     clients.all().iter().for_each(|client| client.socket.end_tls());
@@ -211,14 +224,12 @@ mod tests {
         shutdown.send(ShutdownReason::Disk(JournalError::Poisoned)).expect("the channel is empty");
         let start = Instant::now();
         let clients = Clients::new(1, Default::default(), Default::default());
-        let result = stop_gracefully(
-            &harness.server,
-            &Links::default(),
-            &clients,
-            || false,
-            || false,
-            &reasons,
-        );
+        let hooks = Hooks {
+            send_clients_away: &|| false,
+            pass_on_output: &mut || false,
+            has_unfinished_work: &|| false,
+        };
+        let result = stop_gracefully(&harness.server, &Links::default(), &clients, hooks, &reasons);
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);
     }

@@ -6,6 +6,9 @@
 //! that out, and from then on each one whose request fails. It first answers what it has
 //! accepted, so the client knows what was executed.
 //!
+//! A server that is about to stop could still serve, so it causes no error. It ends each connection
+//! at a moment when that has no request in progress.
+//!
 //! A new connection that needs no leader stays open, for metrics or stale reads. So does a line
 //! client, and an operator who is examining or repairing the server.
 
@@ -27,9 +30,15 @@ pub struct SentinelClient {
     pub server: Arc<Sentinel>,
     /// The client has used this server as its master.
     pub has_written: bool,
+    /// The server is about to stop, and ends the connection with its last pending reply.
+    pub is_leaving: bool,
 }
 
 impl SentinelClient {
+    pub fn new(server: &Arc<Sentinel>) -> SentinelClient {
+        SentinelClient { server: Arc::clone(server), has_written: false, is_leaving: false }
+    }
+
     /// A write has timed out. Its connection may have been spared, as too new or in a blocking
     /// command, when the server began to send clients away.
     pub fn after_timeout(&self, connection: &Connection) -> Option<Close> {
@@ -84,6 +93,14 @@ pub(super) fn send_away(connection: &Connection) -> Option<Close> {
     // After a login, the next command will show whether this is an operator.
     let is_spared = listens || connection.is_logging_in() || !is_application(connection);
     (!is_spared).then_some(Close::SentAway)
+}
+
+/// `None` if the connection is spared, or in the middle of something. Pops in transit are settled
+/// by the rules for a stopping server.
+pub fn send_away_between_requests(connection: &Connection) -> Option<Close> {
+    let session = connection.session();
+    let is_busy = session.has_partial_request() || session.is_in_transaction();
+    send_away(connection).filter(|_| !is_busy && !connection.awaits_receipt())
 }
 
 /// Whether a server that knows no master closes the connection instead of answering this command.

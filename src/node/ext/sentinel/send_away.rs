@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use super::connection::send_away;
+use super::connection::{send_away, send_away_between_requests};
 use super::role;
 use crate::node::client::{Client, Connection};
 use crate::node::context::Node;
@@ -34,8 +34,21 @@ pub(super) fn close_standby_connections(node: &Node) {
     close(node, |_, connection| connection.with_sentinel(|it, view| it.is_standby(view)));
 }
 
+/// Call it repeatedly before the server refuses requests because it stops. Returns whether a client
+/// is left that will soon have its last reply.
+pub fn before_stop(node: &Node) -> bool {
+    let mut is_any_left = false;
+    close(node, |_, connection| {
+        connection.with_sentinel(|it, _| it.is_leaving = true);
+        let is_idle = connection.replies().is_answered();
+        is_any_left |= !is_idle;
+        is_idle && send_away_between_requests(connection).is_some()
+    });
+    is_any_left
+}
+
 /// Sends the selected clients away, unless they are spared. Returns how many must leave.
-fn close(node: &Node, is_selected: impl Fn(&Client, &mut Connection) -> bool) -> usize {
+fn close(node: &Node, mut is_selected: impl FnMut(&Client, &mut Connection) -> bool) -> usize {
     let mut clients = node.clients.all();
     clients.retain(|client| {
         client.with_connection(|connection| {
