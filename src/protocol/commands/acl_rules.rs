@@ -11,7 +11,9 @@ use crate::kv::users::{Commands, KeyPattern, Rule};
 use crate::protocol::types::{Credential, InvalidRequest, ParsedRule, excerpt};
 
 const SYNTAX: &str = "Syntax error";
-const UNKNOWN_NAME: &str = "Unknown command or category name in ACL";
+const UNKNOWN_NAME: &str = "Unknown command or category name in ACL; correct it, or leave \
+                            the rule out if only another server has that name";
+const DATABASES: &str = "Rights to single databases are not supported; use key patterns instead";
 const SELECTOR: &str = "Selectors are not supported; create one user for each set of rights";
 const BLANK: &str = "Syntax error: a pattern cannot contain spaces or null characters; use ?";
 const BAD_HASH: &str = "The password hash must be exactly 64 characters and contain only lowercase \
@@ -33,9 +35,9 @@ const KEYWORDS: [(&str, Rule); 13] = [
     ("reset", Rule::Reset),
 ];
 
-/// Valid in Redis, and about features that this server does not have.
-const WITHOUT_EFFECT: [&str; 4] =
-    ["", "sanitize-payload", "skip-sanitize-payload", "clearselectors"];
+/// Valid in Redis or Valkey, and about features that this server does not have.
+const WITHOUT_EFFECT: [&str; 5] =
+    ["", "sanitize-payload", "skip-sanitize-payload", "clearselectors", "alldbs"];
 
 /// Parses all the rules, or none.
 pub fn parse(words: &[Bytes]) -> Result<Vec<ParsedRule>, InvalidRequest> {
@@ -75,6 +77,7 @@ fn parse_rule(word: &[u8]) -> Result<ParsedRule, String> {
         [b'+', rest @ ..] => Rule::Allow(commands(rest).ok_or(UNKNOWN_NAME)?),
         [b'-', rest @ ..] => Rule::Deny(commands(rest).ok_or(UNKNOWN_NAME)?),
         [b'(', ..] => return Err(SELECTOR.to_owned()),
+        _ if word.starts_with(b"db=") || is(word, "resetdbs") => return Err(DATABASES.to_owned()),
         _ => return Err(SYNTAX.to_owned()),
     };
     Ok(ParsedRule::Plain(rule))
@@ -114,11 +117,12 @@ fn limited_keys(text: &[u8]) -> Result<KeyPattern, &'static str> {
 
 /// `@category`, `command` or `command|subcommand`.
 fn commands(name: &[u8]) -> Option<Commands> {
-    Some(match name {
-        [b'@', category @ ..] => Commands::Category(AclCategory::named(category)?.name().into()),
-        _ if redis_only::contains(name) => {
-            Commands::Named(String::from_utf8_lossy(name).to_ascii_lowercase())
-        }
-        _ => Commands::Named(CommandId::named(name)?.name()),
-    })
+    let lowercase = |name| String::from_utf8_lossy(name).to_ascii_lowercase();
+    if let [b'@', category @ ..] = name {
+        let is_known =
+            AclCategory::named(category).is_some() || redis_only::is_known_category(category);
+        return is_known.then(|| Commands::Category(lowercase(category)));
+    }
+    let lacking = || redis_only::is_known_command(name).then(|| lowercase(name));
+    CommandId::named(name).map(CommandId::name).or_else(lacking).map(Commands::Named)
 }

@@ -1,7 +1,8 @@
-//! The commands and subcommands of Redis 7 that this server lacks.
+//! The commands and categories of Redis and Valkey that this server lacks.
 //!
 //! ACL rules written for Redis name them, as in `-debug` or `-config|rewrite`. Such a rule is
-//! stored, and has no effect until the command exists.
+//! stored, and has no effect until the command exists. Other unknown names are refused, because a
+//! typo in a rule such as `-flushall` would leave the user with that right.
 
 use super::CommandId;
 use crate::kv::commands::is;
@@ -28,7 +29,35 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("script", "debug"),
 ];
 
-/// Whether only Redis has the command with a name such as `debug` or `config|rewrite`.
+/// What Redis has added up to 8.8, and Valkey up to 9.1.
+const NEWER_COMMANDS: &str = "\
+    arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget \
+    armset arnext arop arring arscan arseek arset client|capa client|import-source \
+    cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations cluster|migrateslots \
+    cluster|migration cluster|slot-stats cluster|syncslots clusterscan commandlog commandlog|get \
+    commandlog|help commandlog|len commandlog|reset delifeq digest hgetdel hgetex hotkeys \
+    hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop hsetex increx msetex \
+    script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange \
+    vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack";
+
+/// The commands of the modules that come with Redis 8 begin with one of these and a dot.
+const MODULE_PREFIXES: &str = "_ft bf cf cms ft json search tdigest timeseries topk ts";
+
+const NEWER_CATEGORIES: &str = "array bloom cms cuckoo json search tdigest timeseries topk";
+
+/// Whether a rule may name this command, although this server lacks it.
+pub fn is_known_command(name: &[u8]) -> bool {
+    let prefix = name.iter().position(|byte| *byte == b'.').map(|dot| &name[..dot]);
+    let is_of_module = prefix.is_some_and(|it| is_in(it, MODULE_PREFIXES))
+        && name.iter().all(u8::is_ascii_graphic);
+    is_listed(name) || is_in(name, NEWER_COMMANDS) || is_of_module
+}
+
+pub fn is_known_category(name: &[u8]) -> bool {
+    is_in(name, NEWER_CATEGORIES)
+}
+
+/// Whether only Redis 7 has the command with a name such as `debug` or `config|rewrite`.
 pub fn contains(name: &[u8]) -> bool {
     is_listed(name) && CommandId::named(name).is_none()
 }
@@ -46,10 +75,13 @@ pub fn left_out_feature(command: &[u8]) -> Option<&'static str> {
 }
 
 fn is_listed(name: &[u8]) -> bool {
-    let is_in = |name, list: &str| list.split(' ').any(|it| is(name, it));
     let Some(bar) = name.iter().position(|byte| *byte == b'|') else {
         return is_in(name, COMMANDS);
     };
     let (command, subcommand) = (&name[..bar], &name[bar + 1..]);
     SUBCOMMANDS.iter().any(|(it, list)| is(command, it) && is_in(subcommand, list))
+}
+
+fn is_in(name: &[u8], list: &str) -> bool {
+    list.split(' ').any(|it| is(name, it))
 }

@@ -37,6 +37,7 @@ fn an_invalid_rule_is_named_by_its_position_and_changes_nothing() {
         ("\"~a b\"", "Syntax error: a pattern cannot contain spaces"),
         ("+NoPe", "Unknown command or category name in ACL"),
         ("+select|0", "Unknown command or category name in ACL"),
+        ("db=0,1", "Rights to single databases are not supported"),
         ("(+get ~k)", "Selectors are not supported"),
         (&format!("#{}", "A".repeat(64)), "The password hash must be exactly 64 characters"),
     ] {
@@ -58,6 +59,15 @@ fn a_rule_may_name_any_command_of_redis() {
         let expected = format!("-ERR Error in ACL SETUSER modifier '{rule}': {why}");
         admin.expect(&[(&format!("ACL SETUSER ann {rule}"), &expected)]);
     }
+}
+
+#[test]
+fn a_rule_of_a_newer_server_is_stored_and_grants_nothing() {
+    let mut admin = Secured::admin();
+    let rules = "+arcount +commandlog|get +json.get -ft._list +@search -@array";
+    admin.become_user("ann", &format!("~* alldbs +acl|list {}", rules.to_uppercase()));
+    assert!(admin.call("ACL LIST").contains(rules));
+    admin.expect(&[("GET k", "-NOPERM")]);
 }
 
 #[test]
