@@ -142,7 +142,8 @@ impl Topology {
     }
 
     /// The lines of INFO about the role. Clients expect a replica to name its master.
-    pub fn role_info(&self) -> Vec<String> {
+    /// `silent_s` is the time since this server was in contact with a leader.
+    pub fn role_info(&self, silent_s: u64) -> Vec<String> {
         if self.role.accepts_writes() {
             return vec!["role:master".to_owned()];
         }
@@ -153,6 +154,14 @@ impl Topology {
             format!("master_host:{host}"),
             format!("master_port:{port}"),
             "master_link_status:down".to_owned(),
+            "master_last_io_seconds_ago:-1".to_owned(),
+            "master_sync_in_progress:0".to_owned(),
+            format!("slave_read_repl_offset:{}", self.myself.offset),
+            format!("slave_repl_offset:{}", self.myself.offset),
+            format!("master_link_down_since_seconds:{silent_s}"),
+            "slave_priority:100".to_owned(),
+            "slave_read_only:1".to_owned(),
+            "replica_announced:1".to_owned(),
         ]
     }
 

@@ -67,7 +67,9 @@ impl Topology {
             )
         });
         let count = format!("sentinel_masters:{}", usize::from(master.is_some()));
-        [count].into_iter().chain(master).collect()
+        let unused = ["tilt", "running_scripts", "scripts_queue_length", "simulate_failure_flags"];
+        let unused = unused.map(|name| format!("sentinel_{name}:0"));
+        [count].into_iter().chain(unused).chain(master).collect()
     }
 
     /// Each with its address of the same kind as the one that was asked.

@@ -76,7 +76,8 @@ fn a_server_that_has_never_known_a_leader_names_none() {
     let view = Topology { master: None, replicas: Vec::new(), ..view() };
     assert_eq!(sentinel(&view, SentinelQuery::Masters), "*0");
     assert_eq!(sentinel(&view, SentinelQuery::MasterAddress), "_");
-    assert_eq!(view.sentinel_info(), ["sentinel_masters:0"]);
+    assert_eq!(view.sentinel_info()[0], "sentinel_masters:0");
+    assert!(!view.sentinel_info().concat().contains("master0"));
     let nodes = answer(&view, TopologyQuery::Cluster(ClusterQuery::Nodes));
     assert_eq!(nodes, "*1 +b db-2.example:2@9 myself,slave - 0 0 7 connected");
 }

@@ -161,6 +161,11 @@ impl Server {
         trouble.filter(|it| *it != Unhealthy::Behind || !self.raft.is_leader())
     }
 
+    /// The time since it heard from a leader or, as the leader, from a majority.
+    pub(crate) fn silent_ticks(&self) -> u64 {
+        self.health.silent_ticks
+    }
+
     fn trouble_beyond(&self, timeout_ticks: u64) -> Option<Unhealthy> {
         match self.exclusion() {
             Some(exclusion) => Some(Unhealthy::Excluded(exclusion)),

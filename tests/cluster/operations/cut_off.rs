@@ -52,6 +52,7 @@ fn only_applications_are_sent_away(driver: Driver) {
     assert_eq!([idle.read_to_end(), busy.read_to_end()], ["", ""]);
 
     assert_eq!(roles(&mut netcat), "slave replica slave");
+    assert!(netcat.info("master_link_down_since_seconds") > 0);
 
     assert!(worker.read_to_end().starts_with('-'));
     let mut stale = after_request(cluster, id, "GET n STALE");

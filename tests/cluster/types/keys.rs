@@ -174,3 +174,13 @@ fn few_rights(connection: &mut Connection) {
         ),
     );
 }
+
+#[test]
+fn info_lists_no_database_without_keys() {
+    let cluster = Cluster::start(1);
+    cluster.leader();
+    let mut connection = Connection::open(&cluster.address(1));
+    assert_eq!([connection.call("SELECT 1"), connection.call("SET a b")], ["+OK", "+OK"]);
+    let info = connection.request("INFO keyspace").join(" ");
+    assert!(info.contains("db1:keys=1,") && !info.contains("db0"), "{info}");
+}

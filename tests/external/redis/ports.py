@@ -33,6 +33,10 @@ def sections(port):
     return [it for it in SECTIONS if client.call("INFO", it)[1]]
 
 
+def fields(port, section):
+    return set(re.findall(r"^(\w+):", servers.Client(port).call("INFO", section)[1].decode(), re.M))
+
+
 def commands(port):
     return {name.decode() for _, name in servers.Client(port).call("COMMAND", "LIST")[1]}
 
@@ -75,6 +79,31 @@ class Ports(unittest.TestCase):
         ]
         self.assertGreater(len(names), 10)
         self.assertEqual(missing, [])
+
+    def test_a_rule_may_name_each_command_and_category_of_redis(self):
+        redis = self.enterContext(servers.redis(program=current.server()))
+        [ours] = self.enterContext(servers.Cluster(1)).ports
+        categories = [f"@{it.decode()}" for _, it in servers.Client(redis).call("ACL", "CAT")[1]]
+        rules = [f"+{it}" for it in [*categories, *commands(redis)]]
+        self.assertEqual(servers.Client(ours).call("ACL", "SETUSER", "u", *rules), ("+", b"OK"))
+
+    def test_info_has_the_fields_that_its_state_implies(self):
+        # Redis 7, because that is the version which INFO names.
+        redis = self.enterContext(servers.redis())
+        cluster = self.enterContext(servers.Cluster(2))
+        ours, without_journal = cluster.ports[0], fields(redis, "persistence")
+        for section in ["replication", "keyspace"]:
+            self.assertEqual(fields(ours, section), fields(redis, section))
+
+        servers.Client(redis).call("CONFIG", "SET", "appendonly", "yes")
+        implied = fields(redis, "persistence") - without_journal
+        self.assertIn("aof_current_size", implied)
+        self.assertLessEqual(implied, fields(ours, "persistence"))
+
+        cluster.stop(2)
+        servers.Client(redis).call("REPLICAOF", "127.0.0.1", cluster.ports[1])
+        self.assertTrue(servers.wait_for(lambda: "master_host" in fields(ours, "replication"), 30))
+        self.assertEqual(fields(ours, "replication"), fields(redis, "replication"))
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 //! INFO, in the format that Redis clients parse: sections of `name:value` lines.
 //!
-//! A field of Redis for which this server has no true value is left out.
+//! A field of Redis for which this server has no true value is left out, unless another field
+//! implies it: a tool that sees `role:slave` or `aof_enabled:1` reads the related fields unchecked.
 
 mod resources;
 mod statistics;
@@ -108,6 +109,7 @@ fn persistence_section(node: &Node, status: &StatusReport) -> Vec<String> {
         (snapshots.has_commands_after_newest(), snapshots.is_being_written())
     });
     let changes = if has_changes { status.applied.saturating_sub(status.snapshot) } else { 0 };
+    let disk_bytes = node.server.measurements.disk_used_bytes.load(Relaxed);
     let outcome = |has_failed| if has_failed { "err" } else { "ok" };
     vec![
         "loading:0".to_owned(),
@@ -125,26 +127,39 @@ fn persistence_section(node: &Node, status: &StatusReport) -> Vec<String> {
         "aof_last_bgrewrite_status:ok".to_owned(),
         "aof_rewrites:0".to_owned(),
         format!("aof_last_write_status:{}", outcome(status.disk_full)),
+        format!("aof_current_size:{}", disk_bytes.max(status.snapshot_bytes)),
+        format!("aof_base_size:{}", status.snapshot_bytes),
+        "aof_pending_rewrite:0".to_owned(),
+        "aof_buffer_length:0".to_owned(),
+        "aof_pending_bio_fsync:0".to_owned(),
+        "aof_delayed_fsync:0".to_owned(),
     ]
 }
 
 fn replication_section(node: &Node, status: &StatusReport) -> Vec<String> {
-    let mut lines = topology(node, false).role_info();
+    let silent_s = node.server.read(|server| server.silent_ticks()) * TICK_MS / 1000;
+    let mut lines = topology(node, false).role_info(silent_s);
     lines.extend([
         "connected_slaves:0".to_owned(),
+        "master_failover_state:no-failover".to_owned(),
+        // All servers of a cluster share one history, whose offsets are the log's indexes.
+        format!("master_replid:{}", sha1_smol::Sha1::from(&status.cluster).digest()),
+        format!("master_replid2:{:040}", 0),
         format!("master_repl_offset:{}", status.applied),
+        "second_repl_offset:-1".to_owned(),
         "repl_backlog_active:0".to_owned(),
         "repl_backlog_size:0".to_owned(),
+        "repl_backlog_first_byte_offset:0".to_owned(),
         "repl_backlog_histlen:0".to_owned(),
     ]);
     lines
 }
 
-/// One line for database 0, and one for each other that has keys.
+/// One line for each database that has keys. Tools divide by that number.
 fn keyspace_section(node: &Node) -> Vec<String> {
     let counts =
         node.stats.key_counts.iter().map(|(keys, due)| (keys.load(Relaxed), due.load(Relaxed)));
-    let shown = counts.enumerate().filter(|(number, (keys, _))| *number == 0 || *keys > 0);
+    let shown = counts.enumerate().filter(|(_, (keys, _))| *keys > 0);
     let line = |(number, (keys, due))| format!("db{number}:keys={keys},expires={due},avg_ttl=0");
     shown.map(line).collect()
 }
