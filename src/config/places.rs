@@ -150,13 +150,14 @@ fn with_host(address: &str, new_host: &str) -> String {
 }
 
 /// `0.0.0.0` with the advertised port means "that port on every interface", so it follows a new
-/// port. With another port it is the target of a port mapping, and stays.
+/// port, and so does `localhost`. With another port it is the target of a port mapping, and stays.
 fn with_new_port(
     listen: Option<&String>,
     old: Option<&String>,
     new: Option<&String>,
 ) -> Option<String> {
-    let listen: SocketAddr = listen?.parse().ok()?;
-    let follows = listen.ip().is_unspecified() && listen.port() == port(old?)?;
-    follows.then_some(SocketAddr::new(listen.ip(), port(new?)?).to_string())
+    let listen = listen?;
+    let is_wildcard = listen.parse::<SocketAddr>().is_ok_and(|it| it.ip().is_unspecified());
+    let follows = (is_wildcard || host(listen) == "localhost") && port(listen)? == port(old?)?;
+    follows.then_some(format!("{}:{}", host(listen), port(new?)?))
 }

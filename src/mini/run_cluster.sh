@@ -109,7 +109,7 @@ echo "$base_port" >"$data/base-port"
 chmod +x "$data/restart"
 echo "The cluster is up. Connect to the leader, and type HELP:"
 for ((id = 1; id <= servers; id++)); do
-    echo "  server $id   nc localhost $((base_port + id))   (process ${pids[id - 1]})"
+    echo "  server $id   nc 127.0.0.1 $((base_port + id))   (process ${pids[id - 1]})"
 done
 printf 'After killing server I, restart it with:  %q I\n' "$PWD/$data/restart"
 echo "Ctrl-C stops the servers that were started here."

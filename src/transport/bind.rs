@@ -2,9 +2,11 @@
 //!
 //! `[::]` means every address of the host, so that one file suits all hosts. It includes IPv4
 //! whatever the system's default is, and on a host without IPv6 it stands for `0.0.0.0`.
+//! `localhost` means both loopback addresses, whatever `/etc/hosts` says: some clients resolve that
+//! name by themselves, and try only one address.
 
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, SocketAddr, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
 use rustix::io::Errno;
 use socket2::{Domain, Socket, Type};
@@ -20,7 +22,7 @@ pub(crate) fn bind(address: &str) -> Result<Socket, BindError> {
 /// Like [`bind`]. Also returns the further addresses of the name, with the same port.
 pub(super) fn bind_first(address: &str) -> Result<(Socket, Vec<SocketAddr>), BindError> {
     let mut last = io::Error::from(ErrorKind::NotFound);
-    let mut candidates = address.to_socket_addrs().map_err(|error| failure(address, error))?;
+    let mut candidates = resolve(address).map_err(|error| failure(address, error))?.into_iter();
     while let Some(candidate) = candidates.next() {
         match bind_to(candidate) {
             Ok(socket) => {
@@ -41,6 +43,14 @@ pub(super) fn bind_first(address: &str) -> Result<(Socket, Vec<SocketAddr>), Bin
         }
     }
     Err(failure(address, last))
+}
+
+/// The addresses that a listen address stands for.
+pub(crate) fn resolve(address: &str) -> io::Result<Vec<SocketAddr>> {
+    Ok(match address.strip_prefix("localhost:").and_then(|port| port.parse().ok()) {
+        Some(port) => vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()],
+        None => address.to_socket_addrs()?.collect(),
+    })
 }
 
 pub(super) fn failure(address: &str, source: io::Error) -> BindError {

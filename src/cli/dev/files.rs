@@ -165,6 +165,9 @@ fn cluster_file(cluster: &Cluster, id: &str, settings: Option<&ServerConfig>) ->
         text += &format!("\n[[server]]\nid = {id}\n");
         for (key, port) in ports.into_iter().chain(http).chain(sentinel) {
             text += &format!("{key} = \"127.0.0.1:{port}\"\n");
+            if key != "peer" {
+                text += &format!("{key}_listen = \"localhost:{port}\"\n");
+            }
         }
         text += &format!("data = \"{id}\"\n");
     }

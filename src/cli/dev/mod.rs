@@ -18,13 +18,14 @@ mod servers;
 
 use std::env;
 use std::ffi::OsStr;
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::{self, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::config::ENVIRONMENT_PREFIX;
+use crate::transport::bind;
 use clap::Args;
 
 use super::exit::{self, Failure, failed};
@@ -146,8 +147,8 @@ impl Cluster {
     /// An early check, for a better message. The server's own bind decides, with the same code.
     fn check_ports(&mut self, console: &Console) -> Result<(), Failure> {
         let is_in_use = |port: &u16| {
-            let address = (Ipv4Addr::LOCALHOST, *port).into();
-            TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok()
+            let mut addresses = bind::resolve(&format!("localhost:{port}")).into_iter().flatten();
+            addresses.any(|it| TcpStream::connect_timeout(&it, Duration::from_secs(1)).is_ok())
         };
         let mut needed = self.ids().flat_map(|id| [self.client_port(id), self.peer_port(id)]);
         if let Some(port) = needed.find(is_in_use) {

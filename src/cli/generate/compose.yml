@@ -1,6 +1,6 @@
 # Raft Server with Docker Compose. Save this as compose.yml, and run: docker compose up -d
 #
-# Clients on this host connect to localhost:7001, localhost:7002 and so on. Containers in this
+# Clients on this host connect to 127.0.0.1:7001, 127.0.0.1:7002 and so on. Containers in this
 # network connect to raft1:7001, raft2:7001 and so on, or in Sentinel mode to port 7301. Sentinel
 # mode does not work outside the network, because it returns names that only the containers know.
 # `raft-server generate dockerfile` describes the image.

@@ -1,7 +1,7 @@
 //! Waits for the names of the listen addresses. A new host's name may not resolve yet, or may still
 //! stand for the address of the host that it replaces.
 
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -49,7 +49,7 @@ pub fn wait_until_local(config: &ServerConfig) {
 
 fn check_local(address: &str) -> Result<(), String> {
     let mut problem = "it has no address".to_owned();
-    for mut candidate in address.to_socket_addrs().map_err(|error| error.to_string())? {
+    for mut candidate in bind::resolve(address).map_err(|error| error.to_string())? {
         candidate.set_port(0);
         match bind::bind_to(candidate) {
             Ok(_) => return Ok(()),

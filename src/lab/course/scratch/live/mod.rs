@@ -55,7 +55,7 @@ pub fn run_cluster(
         let peers = (1..=size).map(|it| (ServerId(it), network::connect(address(it)))).collect();
         let arrivals = network::listen(listener, size);
         let mut server = Server { id, disk, arrivals, peers, clients: BTreeMap::new() };
-        server.announce(&format!("listens: nc localhost {}", own.port()));
+        server.announce(&format!("listens: nc {} {}", own.ip(), own.port()));
         let (program, failed) = (program.clone(), failed.clone());
         thread::spawn(move || {
             let Err(error) = server.run(&program);
