@@ -10,6 +10,7 @@ use tempfile::NamedTempFile;
 
 use super::exit::{Failure, cannot};
 use super::files::parent;
+use super::output;
 
 /// A complete and durable file under a temporary name. It is removed unless it is published.
 pub struct TempFile {
@@ -35,7 +36,7 @@ impl TempFile {
             .tempfile_in(parent(&path))?;
         let mut file = temporary.as_file();
         if let Ok(old) = fs::metadata(&path) {
-            keep_access(file, &old)?;
+            keep_access(file, &path, &old)?;
         }
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
@@ -45,12 +46,16 @@ impl TempFile {
 
 /// A server must still be able to read a file that someone else has renewed, as its owner or
 /// through its group. A different group gets no access.
-fn keep_access(file: &File, old: &Metadata) -> io::Result<()> {
+fn keep_access(file: &File, path: &Path, old: &Metadata) -> io::Result<()> {
     const GROUP_READ: u32 = 0o040;
     let _only_members_can = fchown(file, None, Some(old.gid()));
     let new = file.metadata()?;
-    if new.gid() == old.gid() && old.mode() & GROUP_READ != 0 {
-        file.set_permissions(Permissions::from_mode(new.mode() | GROUP_READ))?;
+    // Shared folders and some network file systems refuse every chmod.
+    if new.gid() == old.gid()
+        && old.mode() & !new.mode() & GROUP_READ != 0
+        && let Err(error) = file.set_permissions(Permissions::from_mode(new.mode() | GROUP_READ))
+    {
+        output::warn(&format!("the group can no longer read {}: chmod: {error}", path.display()));
     }
     let _only_root_can = fchown(file, Some(old.uid()), None);
     Ok(())

@@ -106,7 +106,7 @@ echo "$base_port" >"$data/base-port"
     printf ' %q' "$binary" "${options[@]}"
     echo " --id \"\$1\" --log \"$data/\$1.log\""
 } >"$data/restart"
-chmod +x "$data/restart"
+chmod +x "$data/restart" || true # a shared folder may refuse it
 echo "The cluster is up. Connect to the leader, and type HELP:"
 for ((id = 1; id <= servers; id++)); do
     echo "  server $id   nc 127.0.0.1 $((base_port + id))   (process ${pids[id - 1]})"
