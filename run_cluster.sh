@@ -14,6 +14,7 @@ Runs a cluster of N servers (1 to 9, default 3) on this machine until Ctrl-C.
 Server I listens for clients on port P+I, for the other servers on P+100+I, for HTTP on
 P+200+I, and as a Redis Sentinel on P+300+I (P is 7000).
 Settings come from cluster.toml; data and logs are kept in data/N/.
+With nohup or disown, the cluster outlives the terminal.
 
   --secure       TLS on all ports and a random password, kept in data/N/tls/ and data/N/password;
                  the data is kept, and the cluster stays secure until --clean
@@ -89,7 +90,7 @@ build() {
     fi
     if [[ ! -e $target/${mode/quick/debug}/raft-server ]]; then
         echo "The first run compiles the server, which takes several minutes. With --mini, a small" \
-            "server starts in about half a minute." >&2
+            "server starts in about half a minute." >&2 || true
     fi
     # bash handles a signal at once only while it waits for a background job. With -m the job has a
     # process group of its own, so that the compilers can be stopped with it.
@@ -98,7 +99,12 @@ build() {
     cargo build --manifest-path "$root/Cargo.toml" --bin raft-server --target-dir "$target" \
         --profile "$profile" </dev/null &
     set +m
-    wait $! || fail 1 "the build failed"
+    if ! wait $!; then
+        if echo "run_cluster.sh: the build failed" >&2; then exit 1; fi
+        # cargo has stopped because it cannot print either: the terminal was closed after `disown`.
+        build 2>/dev/null
+        return
+    fi
     trap - INT TERM HUP
     binary=$target/$mode/raft-server
     if [[ $mode == quick ]]; then

@@ -29,6 +29,7 @@ mod reset_password;
 mod restore;
 mod scratch;
 mod serve;
+mod signals;
 mod sim;
 mod skip_entry;
 mod snapshot;

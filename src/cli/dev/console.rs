@@ -3,7 +3,7 @@
 //! One thread prints everything, so that a reader that has stalled holds up neither a server's log
 //! nor Ctrl-C.
 
-use std::io::{self, Write};
+use std::io::{self, ErrorKind, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+
+use crate::cli::signals::is_ignored;
 
 /// Lines that wait for the reader. Further ones are dropped, and found only in the log files.
 const QUEUE_LINES_MAX: usize = 10_000;
@@ -33,7 +35,8 @@ pub struct Console {
 impl Console {
     pub fn start() -> io::Result<Console> {
         let must_stop = Arc::new(AtomicBool::new(false));
-        for signal in [SIGINT, SIGTERM, SIGHUP] {
+        let outlives_reader = is_ignored(SIGHUP);
+        for signal in [SIGINT, SIGTERM].into_iter().chain((!outlives_reader).then_some(SIGHUP)) {
             signal_hook::flag::register(signal, Arc::clone(&must_stop))?;
         }
         let (queue, outputs) = bounded(QUEUE_LINES_MAX);
@@ -42,8 +45,11 @@ impl Console {
             for output in outputs {
                 match output {
                     Output::Line(line) => {
+                        // A closed terminal gives another error. The shell then sends SIGHUP,
+                        // unless the user has kept the cluster with `disown`.
                         let result = writeln!(io::stdout(), "{line}");
-                        is_closed.fetch_or(result.is_err(), Ordering::Relaxed);
+                        let has_left = result.is_err_and(|it| it.kind() == ErrorKind::BrokenPipe);
+                        is_closed.fetch_or(has_left && !outlives_reader, Ordering::Relaxed);
                     }
                     Output::Flush(done) => drop(done),
                 }
@@ -56,7 +62,7 @@ impl Console {
         let _queue_is_full = self.queue.try_send(Output::Line(line.into()));
     }
 
-    /// Whether a signal has arrived, or the reader has left (`| head`).
+    /// Whether a signal has arrived, or the reader of a pipe has left (`| head`) without `nohup`.
     pub fn must_stop(&self) -> bool {
         self.must_stop.load(Ordering::Relaxed)
     }

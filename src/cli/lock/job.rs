@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
-use std::{fs, iter, thread};
+use std::{iter, thread};
 
 use rustix::process::{Pid, Signal, WaitOptions, wait};
 use signal_hook::consts::signal::*;
@@ -20,6 +20,7 @@ use super::groups::{Groups, signal_group};
 use super::terminal::Foreground;
 use super::watchdog::{Watchdog, uptime};
 use crate::cli::exit::{FAILED, Failure};
+use crate::cli::signals::is_ignored;
 
 // As in a shell.
 const NOT_EXECUTABLE: i32 = 126;
@@ -161,9 +162,8 @@ pub fn exit_code_after(signal: i32) -> i32 {
 
 /// Starts the thread that turns signals into events.
 pub(super) fn report_signals(events: Sender<Event>) -> io::Result<()> {
-    let ignored = ignored_signals().unwrap_or(0);
     let wanted = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGTSTP].into_iter();
-    let wanted = wanted.filter(|signal| ignored & (1 << (signal - 1)) == 0);
+    let wanted = wanted.filter(|signal| !is_ignored(*signal));
     let mut signals = Signals::new(wanted.chain([SIGCHLD]))?;
     thread::spawn(move || {
         for signal in signals.forever().filter_map(Signal::from_named_raw) {
@@ -176,11 +176,4 @@ pub(super) fn report_signals(events: Sender<Event>) -> io::Result<()> {
         }
     });
     Ok(())
-}
-
-/// A bit for each signal that is ignored, on Linux. A handler would undo the effect of nohup.
-fn ignored_signals() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))?;
-    u64::from_str_radix(mask.trim(), 16).ok()
 }

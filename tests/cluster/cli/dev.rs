@@ -3,14 +3,16 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixDatagram;
-use std::process::{Child, ChildStdout, Stdio};
+use std::path::Path;
+use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cli::program::{free_base_port, raft_server};
+use crate::support::{BINARY, LEADER_TIMEOUT, wait_for};
 
 /// Dropping it stops the process.
 struct Process(Child);
@@ -82,6 +84,89 @@ fn a_local_cluster_needs_no_files_reports_a_killed_server_and_keeps_its_data() {
     assert!(!lines.any(|line| line.contains("WARN") || line.contains("ERROR")), "{text}");
     let log = fs::read_to_string(directory.path().join("data/3/2.log")).expect("a log");
     assert!(log.trim_end().ends_with("stopped"), "{log}");
+}
+
+/// Starts one server through the shell command `wrapper`, and returns once it is up.
+fn start_with(
+    wrapper: &str,
+    directory: &Path,
+    base_port: u16,
+) -> (Process, BufReader<ChildStdout>) {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("{wrapper} \"$0\" dev 1 --base-port {base_port}"), BINARY]);
+    shell.current_dir(directory).stdin(Stdio::null()).stdout(Stdio::piped());
+    let mut dev = Process(shell.spawn().expect("start the program"));
+    let mut stdout = BufReader::new(dev.0.stdout.take().expect("a pipe"));
+    read_until(&mut stdout, "Ctrl-C stops");
+    (dev, stdout)
+}
+
+/// Makes the cluster print a line, and checks that it still serves some time later.
+fn assert_serves_after_printing(directory: &Path, base_port: u16) {
+    let log = || fs::read_to_string(directory.join("data/1/1.log")).unwrap_or_default();
+    let port = base_port + 1;
+    wait_for("a server", LEADER_TIMEOUT, || {
+        let is_up = TcpStream::connect(("127.0.0.1", port)).is_ok();
+        (is_up && first_line(port, "SET color blue\n") == "+OK").then_some(())
+    });
+    let server = fs::read_to_string(directory.join("data/1/1/LOCK")).expect("a file");
+    let server = server.trim().parse().ok().and_then(Pid::from_raw).expect("a process id");
+    kill_process(server, Signal::HUP).expect("a server");
+    wait_for("a log line", LEADER_TIMEOUT, || log().contains("the server goes on").then_some(()));
+    // A cluster that stops would end this request before its timeout.
+    assert_eq!(first_line(port, "BLPOP nothing 0.5\n"), "_");
+}
+
+#[test]
+fn under_nohup_a_local_cluster_outlives_a_hangup_and_its_reader() {
+    let (directory, base_port) = (tempfile::tempdir().expect("a directory"), free_base_port());
+    let (mut dev, stdout) = start_with("exec nohup", directory.path(), base_port);
+    drop(stdout);
+    kill_process(Pid::from_child(&dev.0), Signal::HUP).expect("a child");
+    assert_serves_after_printing(directory.path(), base_port);
+    assert_eq!(dev.stop(), Some(0));
+}
+
+/// After `disown`, the terminal closes without a signal.
+#[test]
+#[cfg(target_os = "linux")]
+fn a_local_cluster_outlives_its_terminal() {
+    use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
+    let (directory, base_port) = (tempfile::tempdir().expect("a directory"), free_base_port());
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+    let terminal = openpt(flags).expect("a terminal");
+    let output = unlockpt(&terminal).and_then(|()| ioctl_tiocgptpeer(&terminal, flags));
+    drop(terminal);
+    let mut dev = raft_server(&["dev", "1", "--base-port", &base_port.to_string()]);
+    dev.current_dir(directory.path()).stdout(output.expect("a terminal"));
+    let mut dev = Process(dev.spawn().expect("start the program"));
+    assert_serves_after_printing(directory.path(), base_port);
+    assert_eq!(dev.stop(), Some(0));
+}
+
+#[test]
+fn a_local_cluster_listens_on_both_addresses_of_localhost() {
+    let (directory, base_port) = (tempfile::tempdir().expect("a directory"), free_base_port());
+    let _dev = start_with("exec", directory.path(), base_port);
+    for host in ["127.0.0.1", "::1"].into_iter().filter(|it| TcpListener::bind((*it, 0)).is_ok()) {
+        for offset in [1, 201, 301] {
+            TcpStream::connect((host, base_port + offset)).expect(host);
+        }
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_local_cluster_starts_twice_in_a_folder_that_refuses_chmod() {
+    let (directory, base_port) = (tempfile::tempdir().expect("a directory"), free_base_port());
+    let source = "#include <errno.h>
+        int chmod() { errno = EPERM; return -1; }
+        int fchmod() { errno = EPERM; return -1; }";
+    let library = crate::support::build_library(directory.path(), source);
+    for umask in ["022", "022", "077"] {
+        let wrapper = format!("umask {umask}; LD_PRELOAD={library:?} exec");
+        assert_eq!(start_with(&wrapper, directory.path(), base_port).0.stop(), Some(0));
+    }
 }
 
 #[test]

@@ -56,6 +56,23 @@ pub fn script_in(directory: &Path) -> Command {
     command
 }
 
+/// After `disown`, the terminal may close during the build. The project here is an empty program.
+#[test]
+#[cfg(target_os = "linux")]
+fn the_script_builds_although_it_cannot_print() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let manifest = "package = { name = 'raft-server', edition = '2024' }\n\
+                    bin = [{ name = 'raft-server', path = 'main.rs' }]\n[workspace]";
+    fs::write(directory.path().join("Cargo.toml"), manifest).expect("a file");
+    for (source, code) in [("fn main() {}", 0), ("a mistake", 1)] {
+        fs::write(directory.path().join("main.rs"), source).expect("a file");
+        let mut script = script_in(directory.path());
+        script.env_remove("RAFT_CLUSTER_BINARY").env_remove("CARGO_TARGET_DIR");
+        script.stderr(fs::File::create("/dev/full").expect("a device"));
+        assert_eq!(run(&mut script).0, Some(code), "{source}");
+    }
+}
+
 #[test]
 fn the_script_names_a_port_in_use() {
     let directory = tempfile::tempdir().expect("a temporary directory");
