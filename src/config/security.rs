@@ -9,8 +9,9 @@ use super::{ClusterConfig, ConfigError, is_standard_stream, paths};
 use crate::config::limits;
 use crate::config::naming::place;
 
-/// A program sends AUTH at once. A person who types it may need a longer setting.
-const AUTH_TIMEOUT_MS: u64 = 5000;
+/// Enough for a person to look up the password and type it. Waiting connections keep nobody out,
+/// because the oldest gives its place to a new connection.
+const AUTH_TIMEOUT_MS: u64 = 60_000;
 
 /// `[tls]`. The section turns TLS on, even if it is empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -46,7 +46,7 @@ pub fn admit(node: &Arc<Node>, socket: ClientSocket, address: SocketAddr, early:
     let client = create_client(node, socket, address);
     client.with_connection(|connection| connection.resume(early));
     socket_buffers::divide(node, &client);
-    let refusal = if pressure::refuses_connection(node) {
+    let refusal = if pressure::refuses_connection(node) && !unauthenticated::evict_oldest(node) {
         "the memory is used up"
     } else if !node.clients.add(&client) && !unauthenticated::replace_oldest(node, &client) {
         "limits.connections is reached"

@@ -153,6 +153,15 @@ fn turning_authentication_on_spares_only_the_connection_that_does_it() {
 }
 
 #[test]
+fn a_person_has_a_minute_to_type_the_password() {
+    let cluster = cluster_with_password(1, "");
+    cluster.start_all();
+    cluster.leader();
+    let setting = Connection::open(&cluster.address(1)).request("CONFIG GET auth.timeout_ms");
+    assert_eq!(setting.last().map(String::as_str), Some("+60000"), "{setting:?}");
+}
+
+#[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn connections_that_do_not_authenticate_keep_no_user_out() {
     let cluster = cluster_with_password(1, "timeout_ms = 600000");
@@ -173,6 +182,27 @@ fn connections_that_do_not_authenticate_keep_no_user_out() {
     for connection in readers.iter_mut().chain([&mut admin]) {
         assert_eq!(connection.call("PING"), "+PONG");
     }
+}
+
+#[test]
+#[ignore = "slow: opens 15,000 connections"]
+fn connections_that_do_not_authenticate_keep_no_user_out_of_a_small_server() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let cluster = cluster_with_password(1, "timeout_ms = 600000");
+    cluster.init(1);
+    cluster.serve_after(1, "ulimit -d 196608");
+    cluster.leader();
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("setrlimit");
+    let unfinished = format!("*2\r\n$4\r\nAUTH\r\n$3000\r\n{}", "x".repeat(2500));
+    let connect = |_| {
+        let mut socket = std::net::TcpStream::connect(cluster.address(1)).expect("a connection");
+        let _may_be_closed = std::io::Write::write_all(&mut socket, unfinished.as_bytes());
+        socket
+    };
+    let _silent = Vec::from_iter((0..15_000).map(connect));
+    cluster.wait_for_log(1, "the pool connections has refused clients");
+    assert_eq!(auth(&cluster, 1, PASSWORD), "+OK");
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! The connections that have yet to authenticate. They have a deadline, and give up their places
-//! when the table of connections is full.
+//! when the table of connections or the memory is full.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -74,21 +74,25 @@ impl Drop for Registration {
     }
 }
 
-/// Gives `client` the place of the oldest connection that has not authenticated, so that such
-/// connections cannot keep users out. It must not wait: the handshake thread calls it.
+/// Gives `client` the place of the oldest connection that has not authenticated.
 pub fn replace_oldest(node: &Node, client: &Arc<Client>) -> bool {
+    evict_oldest(node);
+    node.clients.add(client) // another connection may have closed in the meantime
+}
+
+/// Closes the oldest connection that has not authenticated, so that such connections cannot keep
+/// users out. Returns whether there was one. It must not wait: the handshake thread calls it.
+pub fn evict_oldest(node: &Node) -> bool {
     let oldest = node.auth.unauthenticated.oldest_except(&node.clients.evicted());
-    let Some(oldest) = oldest.and_then(|id| node.clients.get(id)) else {
-        return node.clients.add(client); // it may have closed in the meantime
-    };
+    let Some(oldest) = oldest.and_then(|id| node.clients.get(id)) else { return false };
     let event = "evicted before authentication";
     if let Some(times) = node.client_warnings.count(event, Instant::now()) {
         log::warn!(
             "closing client {} times={times}: it has not authenticated, and limits.connections is \
-             reached",
+             reached or the memory is used up",
             oldest.address
         );
     }
     node.clients.evict(&oldest);
-    node.clients.add(client)
+    true
 }
