@@ -11,7 +11,9 @@ pub mod cli {
 }
 
 pub mod config {
-    pub use crate::config::{ClusterConfig, ConfigOverrides, ServerConfig, read_password};
+    pub use crate::config::{
+        ADDED_VARIABLES, ClusterConfig, ConfigOverrides, ServerConfig, read_password,
+    };
     pub mod limits {
         pub use crate::config::limits::{
             CLUSTER_NAME_BYTES_MAX, FLUSHED_KEYS_MAX, LOG_LINES_MAX, RESTORE_INDEX_GAP,

@@ -8,6 +8,8 @@ use std::ffi::c_long;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
+use raft_server::internals::config::ADDED_VARIABLES;
+
 #[global_allocator]
 static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
@@ -33,10 +35,6 @@ const SMALL_RESERVATIONS: [(&str, &str); 7] = [
 const PARTIAL_PAGES: (&str, &str) = ("MIMALLOC_PAGE_COMMIT_ON_DEMAND", "1");
 const PARTIAL_PAGES_LIMIT_BYTES_MAX: u64 = 2 << 30;
 
-/// Marks the restarted program. The variables above cannot, because the loader removes glibc's own
-/// variables from a privileged program. A name that starts with `RAFT_SERVER_` would be a setting.
-const RESTARTED: &str = "RAFT_RESTARTED_UNDER_LIMIT";
-
 fn main() -> ExitCode {
     restart_if_memory_is_limited();
     mimalloc::option_set(mimalloc::sys::mi_option_purge_delay, PURGE_DELAY_MS);
@@ -52,12 +50,14 @@ fn restart_if_memory_is_limited() {
     let wanted = || SMALL_RESERVATIONS.into_iter().chain(partial_pages);
     let unset = || wanted().filter(|(name, _)| env::var_os(name).is_none());
     let mut arguments = env::args_os();
-    if env::var_os(RESTARTED).is_none()
+    // The settings cannot show a restart: the loader removes glibc's from a privileged program.
+    if env::var_os(ADDED_VARIABLES).is_none()
         && unset().next().is_some()
         && let (Ok(program), Some(name)) = (env::current_exe(), arguments.next())
     {
-        let variables = unset().chain([(RESTARTED, "1")]);
-        let _continue_as_is =
-            Command::new(program).arg0(name).args(arguments).envs(variables).exec();
+        let names = Vec::from_iter(unset().map(|(name, _)| name)).join(" ");
+        let mut command = Command::new(program);
+        command.arg0(name).args(arguments).envs(unset()).env(ADDED_VARIABLES, names);
+        let _continue_as_is = command.exec();
     }
 }

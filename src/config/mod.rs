@@ -36,6 +36,7 @@ mod suggest;
 pub(crate) mod text;
 pub(crate) mod times;
 mod units;
+mod user_environment;
 mod validate;
 mod values;
 
@@ -55,6 +56,8 @@ pub use sections::{
 };
 pub use security::{Auth, Tls, TlsMode};
 pub use units::{parse_bytes, parse_duration, parse_server_id};
+pub use user_environment::ADDED_VARIABLES;
+pub(crate) use user_environment::user_command;
 pub use validate::{check_address, check_advertised};
 
 #[cfg(test)]

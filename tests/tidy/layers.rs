@@ -13,7 +13,15 @@ const LAYERS: [(&str, &[&str]); 35] = [
     ("config::redis_settings", &[]),
     ("docs", &[]),
     ("server::coverage", &[]),
-    ("lab", &["dashboard::Recording", "config::real_path", "raft::types::ServerId"]),
+    (
+        "lab",
+        &[
+            "dashboard::Recording",
+            "config::real_path",
+            "config::user_command",
+            "raft::types::ServerId",
+        ],
+    ),
     ("raft", &[]),
     ("kv::numeral", &[]),
     ("kv::scripting::lua", &["kv::numeral", "kv::bytes::Bytes"]),

@@ -25,12 +25,13 @@ mod terminal;
 pub mod watchdog;
 
 use std::ffi::OsString;
-use std::process::{self, Command};
+use std::process;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Duration;
 
 use crate::config::parse_duration;
+use crate::config::user_command;
 use clap::Args;
 use rustix::process::Signal;
 
@@ -192,7 +193,7 @@ fn run_when_held(
             Event::Confirmed { .. } | Event::ChildChanged => {}
         }
     };
-    let mut command = Command::new(&arguments.command[0]);
+    let mut command = user_command(&arguments.command[0]);
     command.args(&arguments.command[1..]).env("RAFT_LOCK_NAME", &arguments.name);
     command.env("RAFT_LOCK_TOKEN", token.to_string());
     command.envs(lease.iter().map(|id| ("RAFT_LOCK_LEASE", id)));

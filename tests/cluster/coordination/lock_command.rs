@@ -359,3 +359,19 @@ fn a_holder_and_a_waiter_follow_the_cluster_to_new_addresses() {
     assert_eq!(waiter.line(), "second");
     assert_eq!([holder.exit_code(), waiter.exit_code()], [Some(0); 2]);
 }
+
+#[test]
+fn the_command_gets_the_environment_of_the_user_under_a_memory_limit() {
+    let cluster = Cluster::prepare_open(1);
+    cluster.start_all();
+    cluster.leader();
+    let [alone, locked] = ["", r#""$0" lock job --"#].map(|wrapper| {
+        let script = format!("ulimit -d 4000000; MALLOC_ARENA_MAX=3 {wrapper} env | sort");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &script, BINARY]).current_dir(cluster.path());
+        let output = text(&output_within(shell, TIMEOUT));
+        let is_added = |line: &&str| line.starts_with("RAFT_LOCK_") || line.starts_with("_=");
+        Vec::from_iter(output.lines().filter(|it| !is_added(it)).map(str::to_owned))
+    });
+    assert_eq!(alone, locked);
+}

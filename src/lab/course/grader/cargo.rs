@@ -4,10 +4,11 @@ use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use super::limits::GRADER_FAILURES_SHOWN_MAX;
 use super::{CourseError, Report, Submission, from_root};
+use crate::config::user_command;
 
 /// The build directory inside each copy. Copies never share it, because Cargo would mistake the
 /// build of one copy for the build of another.
@@ -30,7 +31,7 @@ pub(super) fn build(
 ) -> Result<Option<PathBuf>, CourseError> {
     let _ = writeln!(io::stderr(), "(building {})", target.description);
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let output = Command::new(&cargo)
+    let output = user_command(&cargo)
         .current_dir(submission.directory)
         .env(SOURCE_HASH, submission.source_hash.to_string())
         .arg("build")

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{ExitStatus, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
@@ -15,6 +15,7 @@ use super::limits::{
     GRADER_FILE_BYTES_MAX, GRADER_MEMORY_BYTES_MAX, GRADER_OUTPUT_BYTES_MAX, GRADER_WAIT_FACTOR,
 };
 use super::{CourseError, Submission, from_root};
+use crate::config::user_command;
 
 /// The signals for exceeding the limits on processor time and on the size of a file.
 const SIGXCPU: i32 = 24;
@@ -81,7 +82,7 @@ impl Program<'_> {
         let limits = format!(
             "ulimit -c 0; ulimit -S -t {seconds}; ulimit -f {blocks}; ulimit -v {kibibytes}"
         );
-        let mut child = Command::new("/bin/sh")
+        let mut child = user_command("/bin/sh")
             .args(["-c", &format!("{{ {limits}; }} 2>/dev/null; exec \"$0\" \"$@\"")])
             .arg(self.path)
             .args(arguments)

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use super::cargo::{self, Target};
 use super::limits::{
@@ -11,6 +10,7 @@ use super::limits::{
 };
 use super::process::{self, Outcome, Output, Program};
 use super::{CourseError, Function, Report, Submission, properties};
+use crate::config::user_command;
 
 /// The message of `todo!()`.
 const UNWRITTEN: &str = "not yet implemented";
@@ -134,7 +134,7 @@ impl Suite {
 
     /// The names of the tests. Those of Figure 2 come first, because they are the simplest.
     fn list(&self, program: &Path) -> Result<Vec<String>, CourseError> {
-        let output = Command::new(program).arg("--list").output();
+        let output = user_command(program).arg("--list").output();
         let output = output.map_err(|error| CourseError::io("run", program, &error))?;
         let text = String::from_utf8_lossy(&output.stdout);
         let names = text.lines().filter_map(|line| line.strip_suffix(": test"));

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use super::limits::{SCRATCH_ANSWER_TIMEOUT, SCRATCH_LINE_BYTES_MAX, SCRATCH_SHOWN_BYTES_MAX};
 use super::properties::{Check, NO_CRASH, NO_HANG, VALID_ANSWER, Violation};
 use super::protocol::{Answer, Event, Input};
+use crate::config::user_command;
 use crate::lab::course::CourseError;
 use crate::lab::course::grader::DESCRIPTION;
 use crate::lab::course::grader::limits::GRADER_MEMORY_BYTES_MAX;
@@ -182,7 +183,7 @@ impl Drop for Process {
 }
 
 fn shell(script: &str) -> Command {
-    let mut command = Command::new("/bin/sh");
+    let mut command = user_command("/bin/sh");
     command.args(["-c", script]);
     command
 }
