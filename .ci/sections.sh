@@ -260,7 +260,7 @@ run_memory_ulimit() {
 }
 
 run_root() {
-    install_packages iproute2 util-linux hostname
+    install_packages iproute2 util-linux hostname libcap2-bin
     export RUST_TEST_THREADS=2
     ignored_tests root '--test cluster' --skip runbooks::
     RAFT_TEST_SECURE=true ignored_tests root '--test cluster' partitions::

@@ -113,6 +113,12 @@ pub fn run(arguments: ServeArguments) -> Result<i32, Failure> {
         _ => WhenEmpty::Refuse,
     };
     let server = if when_empty == WhenEmpty::Refuse { server } else { server.on_this_host()? };
+    if node::services::memory::available::is_limit_unsafe() {
+        let text = "a binary with a file capability (setcap) or a setuid or setgid bit cannot keep \
+                    within ulimit -d or ulimit -v: limit its memory with a cgroup instead, or \
+                    grant the capability with systemd's AmbientCapabilities=";
+        return Err(Failure::new(exit::CONFIG, text));
+    }
     node::allow_crash_fault();
     // The sample can be checked, but not as the configuration of a first start.
     let sample_allowed = only_check && when_empty == WhenEmpty::Refuse;

@@ -100,3 +100,25 @@ fn the_restart_under_a_resource_limit_ends_although_a_variable_is_removed() {
     let output = output_within(command, Duration::from_secs(30));
     assert!(output.status.success(), "{}", text(&output));
 }
+
+#[test]
+#[ignore = "root: sets a file capability"]
+fn a_privileged_binary_refuses_to_serve_under_a_resource_limit() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let check = |first: &str| {
+        let script = format!(
+            r#"cp "$0" "$1" . && chmod -R a+rX . && {first} && setpriv --reuid 65534 \
+                ./raft-server serve --check-config"#
+        );
+        let sample = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster.toml");
+        let mut command = Command::new("sh");
+        command.args(["-c", &script, BINARY, sample]).current_dir(directory.path());
+        output_within(command, Duration::from_secs(30))
+    };
+    let (limit, grant) = ("ulimit -d 400000", "setcap cap_net_bind_service=ep raft-server");
+    for output in [check(limit), check(grant)] {
+        assert!(output.status.success(), "{}", text(&output));
+    }
+    let output = check(&format!("{grant} && {limit}"));
+    assert!(output.status.code() == Some(3) && text(&output).contains("setcap"), "{output:?}");
+}

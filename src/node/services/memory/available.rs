@@ -1,5 +1,6 @@
 //! How much memory this server has, and its plan for that memory.
 
+use std::env;
 use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
@@ -49,15 +50,33 @@ pub fn unused_bytes() -> u64 {
     machine.into_iter().chain(container).fold(hard_limit_bytes(), u64::min)
 }
 
-/// A share of the machine's memory, or of its cgroup's limit; `u64::MAX` if both are unknown. A
-/// resource limit, such as `ulimit -d`, is not shared.
+/// Whether a resource limit can end the server long before it has used the memory of its plan.
+///
+/// The plan relies on the variables that `main` sets under such a limit. The allocators ignore them
+/// in a privileged program, and may then map about twice the memory that they use.
+pub fn is_limit_unsafe() -> bool {
+    let is_ignored = env::var_os("MIMALLOC_ARENA_EAGER_COMMIT").is_some_and(|it| it == "0")
+        && mimalloc::option_is_enabled(mimalloc::sys::mi_option_arena_eager_commit);
+    is_ignored
+        && resource_limit_bytes().is_some_and(|bytes| bytes / 2 < host_bytes().unwrap_or(u64::MAX))
+}
+
+/// A share of the host's memory; `u64::MAX` if that is unknown. A resource limit, such as
+/// `ulimit -d`, is not shared.
 fn memory_bytes(servers: u64) -> u64 {
+    let share = host_bytes().map_or(u64::MAX, |bytes| bytes / servers);
+    let usable = |bytes: u64| bytes.saturating_sub(STACKS_BYTES).max(bytes / 4);
+    resource_limit_bytes().map(usable).into_iter().fold(share, u64::min)
+}
+
+/// The machine's memory, or its cgroup's limit.
+fn host_bytes() -> Option<u64> {
     let mut system = sysinfo::System::new();
     system.refresh_memory();
     let machine = Some(system.total_memory()).filter(|bytes| *bytes > 0);
-    let limits = machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/")));
-    let share = limits.min().map_or(u64::MAX, |bytes| bytes / servers);
-    let own_limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
-    let usable = |bytes: u64| bytes.saturating_sub(STACKS_BYTES).max(bytes / 4);
-    own_limits.into_iter().flatten().map(usable).fold(share, u64::min)
+    machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/"))).min()
+}
+
+fn resource_limit_bytes() -> Option<u64> {
+    [Resource::Data, Resource::As].into_iter().filter_map(|it| getrlimit(it).current).min()
 }
