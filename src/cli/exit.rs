@@ -148,6 +148,7 @@ fn directory_exit_code(error: &DirectoryError) -> i32 {
         DirectoryError::NotInitialized { .. }
         | DirectoryError::AlreadyInitialized(_)
         | DirectoryError::NotEmpty { .. }
+        | DirectoryError::RedisData(_)
         | DirectoryError::Locked { .. }
         | DirectoryError::NotOurs { .. }
         | DirectoryError::NotSafe { .. } => DIRECTORY,

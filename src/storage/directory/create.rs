@@ -25,6 +25,7 @@ use super::layout::{
     TOKEN, TOKEN_NEW,
 };
 use super::lock::lock;
+use super::volume::check_not_redis;
 use crate::storage::disk::replace::{ignore_not_found, replace};
 use crate::storage::disk::{Disk, RealDisk};
 use crate::storage::journal::batch::Header;
@@ -151,6 +152,7 @@ pub(super) fn check_initializable(
     path: &Path,
     origin: Option<&Origin>,
 ) -> Result<(), DirectoryError> {
+    check_not_redis(path)?;
     for name in names(path)? {
         if name == IDENTITY {
             return Err(DirectoryError::AlreadyInitialized(path.to_path_buf()));

@@ -24,6 +24,7 @@ use super::layout::{FOUNDERS, FOUNDERS_NEW, IDENTITY, LOCK, TOKEN, TOKEN_NEW};
 use super::lock::lock;
 use super::open::DataDirectory;
 use super::small_files::{read_json, write_json};
+use super::volume::check_not_redis;
 
 /// The tokens of a cluster's initial members, by place.
 pub(crate) type Founders = BTreeMap<u32, u64>;
@@ -128,6 +129,7 @@ pub(super) fn is_empty(path: &Path) -> Result<bool, DirectoryError> {
     if names.iter().all(|name| name == LOCK || name == TOKEN_NEW) {
         return Ok(true);
     }
+    check_not_redis(path)?;
     let found = "has no identity.json, but is not empty";
     Err(DirectoryError::NotInitialized { directory: path.to_path_buf(), found })
 }

@@ -40,6 +40,13 @@ pub enum DirectoryError {
         /// What was found.
         found: String,
     },
+    /// The directory holds a dump or append-only data of Redis.
+    #[error(
+        "{} is data of Redis, which a server does not load: move it out of the data directory, \
+         and copy its keys into the running cluster with `raft-server import`",
+        .0.display()
+    )]
+    RedisData(PathBuf),
     /// Another process holds the lock (exit code 4).
     #[error("{} is in use by another server (process {process})", directory.display())]
     Locked {

@@ -24,7 +24,7 @@ use super::layout::{
     TOKEN,
 };
 use super::lock::lock;
-use super::volume::warnings;
+use super::volume::{check_not_redis, warnings};
 use crate::storage::disk::replace::replace;
 use crate::storage::disk::{Disk, DiskFile, RealDisk};
 
@@ -45,6 +45,7 @@ impl DataDirectory {
             check_access(path)?; // probably another user owns it, which is a clearer error
         }
         if !found.map_err(io_error("checking for", &file))? {
+            check_not_redis(path)?;
             return Err(not_initialized(path));
         }
         own_paths(path).iter().try_for_each(|path| check_access(path))?;

@@ -6,9 +6,11 @@
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::fs::own_paths;
+use super::error::DirectoryError;
+use super::fs::{entries, own_paths};
+use super::layout::JOURNAL;
 
 const LOST_AND_FOUND: &str = "lost+found";
 
@@ -29,6 +31,19 @@ const VOLUME_ENTRIES: [&str; 10] = [
 /// Whether a name belongs to the volume. A server never reads, changes or counts such an entry.
 pub(crate) fn is_volume_entry(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(b".") || VOLUME_ENTRIES.iter().any(|known| name == *known)
+}
+
+/// Redis loads the files that it finds in its directory, so its users copy them into this one.
+fn redis_data(path: &Path) -> Option<PathBuf> {
+    let endings = [".rdb", ".aof", "appendonlydir"];
+    let is_redis = |file: &PathBuf| endings.iter().any(|it| file.to_string_lossy().ends_with(it));
+    entries(path).ok()?.into_iter().find(is_redis)
+}
+
+/// Refuses a directory that holds the data of Redis, and nothing of a server.
+pub(super) fn check_not_redis(path: &Path) -> Result<(), DirectoryError> {
+    let file = redis_data(path).filter(|_| !path.join(JOURNAL).exists());
+    file.map_or(Ok(()), |file| Err(DirectoryError::RedisData(file)))
 }
 
 /// What an operator should know about a usable data directory, one line each (S47).
@@ -59,5 +74,6 @@ pub fn warnings(path: &Path) -> Vec<String> {
             lost.display()
         )
     });
-    exposed.into_iter().chain(recovered).collect()
+    let ignored = redis_data(path).map(|file| DirectoryError::RedisData(file).to_string());
+    exposed.into_iter().chain(recovered).chain(ignored).collect()
 }

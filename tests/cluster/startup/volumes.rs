@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::{BINARY, Cluster, text};
+use crate::support::{BINARY, Cluster, finish, text};
 
 fn set_mode(path: &Path, mode: u32) {
     fs::set_permissions(path, Permissions::from_mode(mode)).expect("the test owns it");
@@ -69,8 +69,25 @@ fn init_restore_and_serve_accept_the_root_of_a_volume() {
 fn a_volume_with_other_files_is_still_refused() {
     let cluster = Cluster::prepare(1);
     mount_volume(&cluster);
-    fs::write(cluster.data(1).join("dump.rdb"), "").expect("a file");
+    fs::write(cluster.data(1).join("notes.txt"), "").expect("a file");
     let output = cluster.command("init", 1, &cluster.data(1)).output().expect("start");
     assert_eq!(output.status.code(), Some(4), "{}", text(&output));
-    assert!(text(&output).contains("dump.rdb"), "{}", text(&output));
+    assert!(text(&output).contains("notes.txt"), "{}", text(&output));
+}
+
+#[test]
+fn the_files_of_redis_are_named_with_the_command_that_imports_them() {
+    let cluster = Cluster::prepare(1);
+    let (data, advice) = (cluster.data(1), "`raft-server import`");
+    fs::create_dir_all(data.join("appendonlydir")).expect("a directory");
+    for (name, flag) in [("init", None), ("serve", None), ("serve", Some("--bootstrap"))] {
+        let output = finish(cluster.command(name, 1, &data).args(flag));
+        assert!(output.status.code() == Some(4) && text(&output).contains(advice), "{output:?}");
+    }
+    fs::remove_dir(data.join("appendonlydir")).expect("a directory");
+    cluster.init(1);
+    fs::write(data.join("dump.rdb"), "").expect("a file");
+    cluster.serve(1);
+    cluster.wait_for_log(1, "dump.rdb is data of Redis");
+    assert_eq!(cluster.client(1).retry("SET color blue"), "+OK");
 }
