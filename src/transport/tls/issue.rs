@@ -7,10 +7,11 @@ use std::time::{Duration, SystemTime};
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, SanType,
+    Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, SanType, SigningKey,
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use x509_parser::extensions::ParsedExtension;
 
 use super::PeerName;
 use ca_key::CaKey;
@@ -59,6 +60,8 @@ pub enum IssueError {
 /// A CA, with its private key.
 pub struct Authority {
     issuer: Issuer<'static, CaKey>,
+    /// The subject of its certificate, in DER.
+    name: Vec<u8>,
     own: Issued,
 }
 
@@ -78,9 +81,17 @@ impl Authority {
     pub fn from_pem(certificate: &str, key: &str) -> Result<Authority, IssueError> {
         let der = CertificateDer::from_pem_slice(certificate.as_bytes());
         let der = der.map_err(|_| rcgen::Error::CouldNotParseCertificate)?;
-        let issuer = Issuer::from_ca_cert_der(&der, CaKey::new(key, &der)?)?;
+        let (_, parsed) = x509_parser::parse_x509_certificate(&der)
+            .map_err(|_| rcgen::Error::CouldNotParseCertificate)?;
+        let mut params = CertificateParams::default();
+        for extension in parsed.extensions() {
+            if let ParsedExtension::SubjectKeyIdentifier(id) = extension.parsed_extension() {
+                params.key_identifier_method = KeyIdMethod::PreSpecified(id.0.to_vec());
+            }
+        }
+        let issuer = Issuer::new(params, CaKey::new(key, &parsed)?);
         let own = Issued { certificate: certificate.to_owned(), key: key.to_owned() };
-        Ok(Authority { issuer, own })
+        Ok(Authority { issuer, name: parsed.subject().as_raw().to_vec(), own })
     }
 
     /// The CA's own certificate and key.
@@ -112,9 +123,36 @@ impl Authority {
 
     fn sign(&self, params: &CertificateParams) -> Result<Issued, IssueError> {
         let key = KeyPair::generate()?;
-        let certificate = params.signed_by(&key, &self.issuer)?.pem();
+        let der = self.with_own_name(params.signed_by(&key, &self.issuer)?.der())?;
+        let lines = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+        let certificate = pem::encode_config(&pem::Pem::new("CERTIFICATE", der), lines);
         Ok(Issued { certificate, key: key.serialize_pem() })
     }
+
+    /// Sets a certificate's issuer, and signs it again. Verifiers compare that name byte by byte,
+    /// and `rcgen` cannot write one that repeats an attribute, such as `DC=example, DC=com`.
+    fn with_own_name(&self, certificate: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
+        // The positions are those of RFC 5280, section 4.1.
+        let mut parts = split_sequence(certificate);
+        let mut signed_fields = split_sequence(&parts[0]);
+        signed_fields[3].clone_from(&self.name);
+        parts[0] = join_sequence(&signed_fields);
+        let signature = self.issuer.key().sign(&parts[0])?;
+        parts[2] =
+            yasna::construct_der(|it| it.write_bitvec_bytes(&signature, 8 * signature.len()));
+        Ok(join_sequence(&parts))
+    }
+}
+
+fn split_sequence(der: &[u8]) -> Vec<Vec<u8>> {
+    let parts = yasna::parse_der(der, |reader| reader.collect_sequence_of(|it| it.read_der()));
+    parts.expect("a new certificate is well formed")
+}
+
+fn join_sequence(parts: &[Vec<u8>]) -> Vec<u8> {
+    yasna::construct_der(|writer| {
+        writer.write_sequence(|writer| parts.iter().for_each(|it| writer.next().write_der(it)))
+    })
 }
 
 fn parameters(

@@ -136,6 +136,28 @@ fn certs_replaces_no_key_unasked() {
 }
 
 #[test]
+#[ignore = "tools: needs openssl"]
+fn certs_signs_with_a_ca_of_any_name() {
+    for subject in ["/DC=com/DC=example/DC=corp/CN=CA", "/OU=IT/OU=PKI/CN=CA", "/O=A+OU=B/CN=CA"] {
+        let site = Site::new(1, "[tls]");
+        fs::create_dir(site.path("tls")).expect("a directory");
+        let openssl = |line: &str| {
+            let mut command = std::process::Command::new("openssl");
+            let (code, _, errors) =
+                run(command.args(line.split(' ')).current_dir(site.path("tls")));
+            assert_eq!(code, Some(0), "{subject}: {errors}");
+        };
+        openssl(&format!(
+            "req -x509 -newkey rsa:2048 -nodes -keyout ca.key -out ca.pem -days 99 -subj {subject} \
+             -addext keyUsage=critical,keyCertSign"
+        ));
+        site.run("certs --client app", 0);
+        openssl("verify -x509_strict -CAfile ca.pem server-1.pem client-app.pem");
+        site.assert_server_accepts_its_files(1);
+    }
+}
+
+#[test]
 fn certs_refuses_a_ca_key_in_the_ca_file() {
     let site = Site::new(1, "[tls]");
     assert!(site.run("certs --ca-key ./tls/ca.pem", 3).contains("a file of its own"));

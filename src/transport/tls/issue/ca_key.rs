@@ -6,6 +6,7 @@ use rustls::SignatureScheme;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::sign::Signer;
+use x509_parser::certificate::X509Certificate;
 
 use super::IssueError;
 use crate::transport::tls::provider;
@@ -25,13 +26,11 @@ pub(super) struct CaKey {
 }
 
 impl CaKey {
-    /// Reads a key in PEM form, and checks that it is the key of this DER-encoded CA.
-    pub fn new(pem: &str, certificate: &[u8]) -> Result<CaKey, IssueError> {
+    /// Reads a key in PEM form, and checks that it is the key of this CA.
+    pub fn new(pem: &str, certificate: &X509Certificate<'_>) -> Result<CaKey, IssueError> {
         let der = PrivateKeyDer::from_pem_slice(pem.as_bytes()).ok();
         let key = der.and_then(|der| provider().key_provider.load_private_key(der).ok());
         let key = key.ok_or(IssueError::UnsupportedKey)?;
-        let (_, certificate) = x509_parser::parse_x509_certificate(certificate)
-            .map_err(|_| rcgen::Error::CouldNotParseCertificate)?;
         if key.public_key().is_none_or(|public| *public != *certificate.public_key().raw) {
             return Err(IssueError::OtherKey);
         }
