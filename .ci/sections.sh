@@ -240,6 +240,7 @@ run_released() {
     external redis/released.py
     external redis/released_loads.py
     external redis/released_distant.py
+    external redis/released_hosts.py
 }
 
 memory_tests() { cluster_tests --nocapture --test-threads 1 "$@"; }
