@@ -200,6 +200,28 @@ fn a_paused_server_is_not_counted_and_disconnects_its_subscribers_only_if_it_ski
     await_subscribers(&mut writer, "c", 0);
 }
 
+/// The write is in the log ahead of the subscription, and too new for the read.
+#[test]
+fn a_program_that_subscribes_and_then_reads_gets_the_value_or_its_message() {
+    let cluster = Cluster::prepare(1);
+    cluster.set("teaching", "faults = true");
+    cluster.start_all();
+    let [mut worker, mut listener, mut reader] = [(); 3].map(|()| publisher(&cluster, 1));
+    assert!(!reader.call("FAULT DISK 2s").starts_with('-'));
+    let mut observer = open(&cluster, 1);
+    let mut last_index = || {
+        let info = observer.request("INFO raft");
+        info.into_iter().find(|it| it.starts_with("+raft_last_index:")).expect("the field")
+    };
+    let before = last_index();
+    worker.send("MULTI\nSET result done\nPUBLISH result done\nEXEC\n");
+    wait_for("the write's entry", REPLY_TIMEOUT, || (last_index() != before).then_some(()));
+    listener.send("SUBSCRIBE result\n");
+    assert_eq!(reader.call("GET result"), "_", "no read waits for a subscription");
+    assert_eq!(listener.try_reply().expect("a reply").join(" "), "*3 +subscribe +result :1");
+    assert_eq!(listener.try_reply().expect("a message").join(" "), "*3 +message +result +done");
+}
+
 #[test]
 fn a_server_that_lags_delivers_no_message_from_before_the_subscribe() {
     let cluster = Cluster::start_with_stable_leader(3);

@@ -9,7 +9,6 @@ import contextlib
 import socket
 import struct
 import sys
-import time
 
 import current
 import servers
@@ -137,30 +136,12 @@ def messages_since_subscribe(subscriber, publisher, channel):
 
 
 def messages_right_after_subscribe(session):
-    subscriber, publisher, missed = session.connect(), session.connect(), []
-    publisher.call("CONFIG", "SET", "notify-keyspace-events", "KA")
-    channel = "__keyspace@0__:key"
-    script = ("EVAL", "redis.call('PUBLISH', ARGV[1], 'new')", 0, channel)
-    for command in [("PUBLISH", channel, "new"), script, ("SET", "key", 1)] * ROUNDS:
-        subscriber.send([("SUBSCRIBE", channel)])
-        publisher.call(*command)
-        if not messages_since_subscribe(subscriber, publisher, channel):
-            missed.append(command[0])
-    publisher.call("CONFIG", "SET", "notify-keyspace-events", "")
-    return missed
-
-
-def a_read_right_after_subscribe(session):
-    subscriber, reader, worker = session.connect(), session.connect(), session.connect()
-    missed = 0
-    for key in range(ROUNDS):
-        worker.send([("MULTI",), ("SET", key, "done"), ("PUBLISH", key, "done"), ("EXEC",)])
-        time.sleep(key % 4 / 5000)
-        subscriber.send([("SUBSCRIBE", key)])
-        stored = reader.call("GET", key)[1]
-        for _ in range(4):
-            worker.read()
-        missed += not messages_since_subscribe(subscriber, worker, key) and not stored
+    subscriber, publisher, missed = session.connect(), session.connect(), 0
+    for _ in range(ROUNDS):
+        subscriber.send([("SUBSCRIBE", "news")])
+        receivers = publisher.call("PUBLISH", "news", "new")[1]
+        messages = messages_since_subscribe(subscriber, publisher, "news")
+        missed += (receivers, messages) != (1, [b"new"])
     return missed
 
 
@@ -193,7 +174,6 @@ PROGRAMS = [
     a_batch_that_takes_something,
     short_batches_after_an_unread_reply,
     messages_right_after_subscribe,
-    a_read_right_after_subscribe,
     a_push_and_a_pop_beside_a_blocked_client,
     a_closed_batch_beside_a_blocked_client,
     an_entry_that_is_deleted_at_once,

@@ -16,7 +16,7 @@ mod listeners;
 mod replies;
 mod socket;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;
 use std::sync::Arc;
 
@@ -81,8 +81,8 @@ pub(super) struct Link {
     read_bytes: u64,
     /// The requests at the gateway: the tick of their arrival, and whether they write.
     in_gateway: BTreeMap<Slot, (u64, bool)>,
-    /// Its unanswered requests for the read index of a subscription.
-    start_slots: BTreeSet<Slot>,
+    /// Its unanswered requests for the read index of a subscription, with their ticks.
+    start_slots: BTreeMap<Slot, u64>,
     /// The requests for which the client has not shown that it has their replies.
     pub(super) unproven: Vec<Origin>,
     cache: Option<Cache>,
@@ -251,7 +251,7 @@ impl World {
             received: Vec::new(),
             read_bytes: 0,
             in_gateway: BTreeMap::new(),
-            start_slots: BTreeSet::new(),
+            start_slots: BTreeMap::new(),
             unproven: Vec::new(),
             cache: None,
         };

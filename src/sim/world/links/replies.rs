@@ -59,7 +59,7 @@ impl World {
         for Submitted { slot, request, later, merged } in submitted {
             let is_write = matches!(request.kind, RequestKind::Write(_));
             if request.kind == RequestKind::ReadIndex {
-                link.start_slots.insert(slot);
+                link.start_slots.insert(slot, process.ticks);
                 continue;
             }
             link.in_gateway.insert(slot, (process.ticks, is_write));
@@ -87,7 +87,7 @@ impl World {
         let Answered { client, slot, answer } = it;
         let Some(number) = self.link_at(host, *client) else { return Ok(()) };
         let (is_scarce, link) = (self.process(host).memory.is_scarce(), self.link(number));
-        if link.start_slots.remove(slot) {
+        if link.start_slots.remove(slot).is_some() {
             link.take_read_index(answer);
             return Ok(());
         }
@@ -129,7 +129,8 @@ impl World {
         let (ticks, is_server_idle) = (process.ticks, process.is_idle_for_clients());
         for number in process.links.values() {
             let link = self.links.all.get_mut(number).expect("the link exists");
-            let oldest = link.in_gateway.iter().map(|(slot, it)| (ticks - it.0, *slot)).max();
+            let arrivals = link.in_gateway.iter().map(|(slot, it)| (slot, &it.0));
+            let oldest = arrivals.chain(&link.start_slots).map(|(it, at)| (ticks - at, *it)).max();
             if let Some((waited, slot)) = oldest.filter(|_| !link.has_ended()) {
                 let is_in_time = waited <= self.plan.gateway.deadline_ticks + GRACE_TICKS;
                 ensure(is_in_time, IS_ANSWERED, || {
