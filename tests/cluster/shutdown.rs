@@ -52,12 +52,16 @@ fn a_stopping_server_ends_a_redis_connection_without_refusing_a_request() {
     let mut slow_reader = Connection::open(&cluster.address(1));
     slow_reader.send(&"GET large\n".repeat(32));
     assert_eq!([idle.call("PING"), busy.call("PING")], ["+PONG", "+PONG"]);
+    let mut watcher = open().expect("connect");
+    assert_eq!(watcher.call("WATCH other"), "+OK");
     cluster.signal(1, Signal::TERM);
     let request = Protocol::Resp.encode("INCR n");
     while let Ok(reply) = busy.try_send(&request).and_then(|()| busy.try_reply()) {
         assert!(reply[0].starts_with(':'), "{reply:?}");
     }
     assert_eq!(idle.read_to_end(), "");
+    // A library would send its transaction on a new connection, without the WATCH.
+    assert_eq!(watcher.call("MULTI"), "+OK");
 }
 
 /// The leader steps down for lack of a quorum. That must not be mistaken for a completed transfer.

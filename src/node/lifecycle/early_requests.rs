@@ -1,8 +1,8 @@
 //! What a client gets if it sends requests during a long start.
 //!
 //! As in a Redis that is loading its data, the requests that set up a connection are answered, and
-//! the others get `LOADING`. A subscription waits for the end of the start, and so does a login
-//! that cannot be checked yet. All later input waits behind them.
+//! the others get `LOADING`. Publish/subscribe, which libraries expect to work, waits for the end of
+//! the start. So does a login that cannot be checked yet. All later input waits behind them.
 //!
 //! An [`EarlySession`] is connected to nothing, so no request of its client can have an effect. It
 //! keeps the set-up, which the ordinary connection executes again, for the real users.
@@ -14,9 +14,10 @@ use std::sync::Arc;
 
 use subtle::ConstantTimeEq;
 
+use crate::kv::access::AclCategory::PubSub;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::commands::{Flag, is};
+use crate::kv::commands::is;
 use crate::kv::reply::Reply;
 use crate::kv::users::DEFAULT_USER;
 use crate::node::client::connection::EarlyTraffic;
@@ -77,11 +78,11 @@ impl EarlySession {
         let (mut replies, mut set_up, mut words) = (Vec::new(), Vec::new(), Vec::new());
         let (mut is_refused, mut is_over) = (false, input == Input::Ended);
         while let Some(request) = session.next_request(|it| words = it.to_vec()) {
-            let words = std::mem::take(&mut words);
+            let (words, mut protocol) = (std::mem::take(&mut words), request.protocol);
             let reply = match self.judge(&mut session, request, &words, is_refused) {
                 Verdict::Wait if input != Input::Ended => return,
                 Verdict::Wait | Verdict::Refuse => {
-                    is_refused = true;
+                    (is_refused, protocol) = (true, Protocol::FALLBACK);
                     loading.clone()
                 }
                 Verdict::Close => {
@@ -95,7 +96,9 @@ impl EarlySession {
                 }
             };
             // A login may have changed the protocol since the request was parsed.
-            let protocol = if is_refused { Protocol::FALLBACK } else { session.last_protocol() };
+            if !is_refused {
+                protocol = session.last_protocol();
+            }
             protocol.encode_into(&reply, &mut replies);
             is_over |= session.is_closed() || self.is_sentinel_port;
             if replies.len() > bytes_max {
@@ -141,15 +144,17 @@ impl EarlySession {
         is_refused: bool,
     ) -> Verdict {
         let is_any_of = |names: &[&str]| words.first().is_some_and(|it| is_one_of(it, names));
-        let subscribes = request.command.is_some_and(|it| it.has(Flag::ChangesSubscriptions));
+        let is_pubsub = request.command.is_some_and(|it| it.categories().contains(&PubSub));
+        // A client that ignored the refusal of a SELECT would write to the wrong database.
+        let must_not_fail = is_pubsub || is_refused && is_any_of(&["SELECT"]);
         // After an error, Predis and redis-rb would not ask the next sentinel.
         if session.is_redis_client() && (self.is_sentinel_port || is_any_of(&["SENTINEL"])) {
             Verdict::Close
         } else if self.is_sentinel_port {
             Verdict::Refuse
-        } else if subscribes || request.protocol == Protocol::Silence {
+        } else if must_not_fail || request.protocol == Protocol::Silence {
             Verdict::Wait
-        } else if is_refused || !is_any_of(&SET_UP_COMMANDS) {
+        } else if is_refused && !is_any_of(&["INFO"]) || !is_any_of(&SET_UP_COMMANDS) {
             Verdict::Refuse
         } else {
             self.set_up(session, request.step)
@@ -221,11 +226,11 @@ mod tests {
         let table = [
             (resp("GET a; PING"), "-LOADING -LOADING "),
             (resp("auth secret; select 1; set a 1"), "+OK +OK -LOADING "),
-            (resp("AUTH default secret; SET a 1; SELECT 2"), "+OK -LOADING -LOADING "),
+            (resp("AUTH default secret; SET a 1; READONLY"), "+OK -LOADING -LOADING "),
             (resp("CLIENT SETINFO LIB-NAME ioredis; GET a"), "+OK -LOADING "),
             (resp("CLIENT TRACKING ON; CLIENT ID"), "+OK -LOADING "),
             (resp("INFO replication"), "-LOADING "),
-            (resp("MULTI; SELECT 1; EXEC"), "-LOADING -LOADING -LOADING "),
+            (resp("MULTI; INCR a; EXEC"), "-LOADING -LOADING -LOADING "),
             (resp("RESET; AUTH ana other"), "-LOADING -LOADING "),
             (resp("SELECT 1; sentinel get-master-addr-by-name mymaster"), "+OK end"),
             (resp("QUIT; GET a"), "+OK end"),
@@ -242,11 +247,12 @@ mod tests {
         let hello = resp("HELLO 3 AUTH default secret");
         let output = answer(&mut session, &(hello.clone() + &resp("INFO; SELECT x")), Arriving);
         assert!(output.starts_with("%7 ") && output.contains("loading:1"), "{output}");
-        assert_eq!(answer(&mut session, &resp("GET a; SELECT 1"), Arriving), "");
+        assert_eq!(answer(&mut session, &resp("GET a; HELLO 2"), Arriving), "");
         assert_eq!(answer(&mut session, "", Paused), "-LOADING -LOADING ");
         assert_eq!(answer(&mut session, &resp("CLIENT GETNAME"), Arriving), "_ ");
         assert_eq!(session.traffic.set_up, (hello + &resp("CLIENT GETNAME")).as_bytes());
         assert_eq!(session.traffic.set_up_requests, 2);
+        assert!(answer(&mut session, &resp("GET a; INFO"), Paused).contains("loading:1"));
     }
 
     #[test]
@@ -257,6 +263,8 @@ mod tests {
             resp("AUTH ana secret; INFO"),
             resp("select 1; subscribe news"),
             resp("GET a; PSUBSCRIBE *"),
+            resp("PUBLISH news hello; INFO"),
+            resp("SET a 1; SELECT 2"),
             resp("MULTI; INCR a"),
             resp("CLIENT REPLY OFF; INCR a"),
             resp("INCR a") + "*2\r\n",

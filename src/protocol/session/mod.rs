@@ -251,6 +251,11 @@ impl Session {
         self.transaction.is_open()
     }
 
+    /// Whether a WATCH guards the next transaction.
+    pub(crate) fn is_watching(&self) -> bool {
+        self.transaction.is_watching()
+    }
+
     /// Sets why the server is not part of the cluster. While it is not, PING fails, so that health
     /// checks do.
     pub(crate) fn set_exclusion(&mut self, explanation: Option<&'static str>) {

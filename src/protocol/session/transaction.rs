@@ -84,6 +84,10 @@ impl Transaction {
         self.queue.is_some()
     }
 
+    pub fn is_watching(&self) -> bool {
+        self.watched_bytes + self.other_keys_bytes > 0
+    }
+
     /// MULTI
     pub fn begin(&mut self) -> Result<(), TransactionError> {
         if self.is_open() {

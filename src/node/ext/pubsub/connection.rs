@@ -12,11 +12,12 @@
 //! A pattern such as `*` must receive the events of Sentinel even if the cluster cannot record it.
 //! It is then confirmed *provisionally*, and the connection is closed once the cluster can.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::PubSubStatus;
+use crate::kv::bytes::Bytes;
 use crate::kv::cluster::since;
 use crate::kv::commands::{SubscriptionEdit, SubscriptionUpdate};
 use crate::kv::reply::Reply;
@@ -58,7 +59,8 @@ struct PendingChange {
     is_answered: bool,
     /// It may be confirmed provisionally.
     is_optional: bool,
-    is_removal: bool,
+    /// The names that it unsubscribes from. An empty set stands for all.
+    removed: Option<BTreeSet<Bytes>>,
     /// It collects the messages after this index. That is 0 until the read index is known.
     start: u64,
 }
@@ -127,7 +129,11 @@ impl Subscriber {
             confirmation: Some(confirmation),
             is_answered: false,
             is_optional: is_for_sentinel,
-            is_removal: !matches!(edit, SubscriptionEdit::Add(..)),
+            removed: match &edit {
+                SubscriptionEdit::Add(..) => None,
+                SubscriptionEdit::Remove(_, names) => Some(names.iter().cloned().collect()),
+                SubscriptionEdit::Clear => Some(BTreeSet::new()),
+            },
             start: 0,
         });
         (start, SubscriptionUpdate::Edit { client, number, edit }.into_proposal(self.status.host))
@@ -214,17 +220,23 @@ impl Subscriber {
         let collected = unconfirmed.map(|it| Collected { slot: it.slot, index });
         let subscribed = collected.map(|it| it.slot).or(self.confirmed);
         self.collecting = self.collecting.max(collected.map(|it| it.slot));
-        view.replies.push_after(self.place_of_message(subscribed), protocol, message, collected);
+        let after = self.place_of_message(subscribed, message);
+        view.replies.push_after(after, protocol, message, collected);
         true
     }
 
     /// The reply that a message must follow. It stays behind the collected messages, to keep the
-    /// order of the log, but ahead of the next removal, which may end its subscription.
-    fn place_of_message(&self, subscribed: Option<Slot>) -> Option<Slot> {
+    /// order of the log, but ahead of the end of its own subscription.
+    fn place_of_message(&self, subscribed: Option<Slot>, message: &Reply) -> Option<Slot> {
         let Some(last) = self.collecting.filter(|it| Some(*it) > subscribed) else {
             return subscribed;
         };
-        let mut removals = self.pending.iter().filter(|it| it.is_removal);
+        let ends_it = |names: &BTreeSet<Bytes>| match message.children() {
+            [_, Reply::Value(name), ..] if !names.is_empty() => names.contains(name),
+            _ => true,
+        };
+        let mut removals =
+            self.pending.iter().filter(|it| it.removed.as_ref().is_some_and(ends_it));
         let next = removals.find(|it| Some(it.slot) > subscribed);
         Some(next.map_or(last, |it| last.min(Slot(it.slot.0.saturating_sub(1)))))
     }

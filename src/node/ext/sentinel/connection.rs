@@ -98,9 +98,14 @@ pub(super) fn send_away(connection: &Connection) -> Option<Close> {
 /// `None` if the connection is spared, or in the middle of something. Pops in transit are settled
 /// by the rules for a stopping server.
 pub fn send_away_between_requests(connection: &Connection) -> Option<Close> {
+    send_away(connection).filter(|_| !must_continue(connection) && !connection.awaits_receipt())
+}
+
+/// Whether the client's next request depends on this connection. After a WATCH, a library would
+/// send the transaction on a new connection, where nothing guards it.
+pub(super) fn must_continue(connection: &Connection) -> bool {
     let session = connection.session();
-    let is_busy = session.has_partial_request() || session.is_in_transaction();
-    send_away(connection).filter(|_| !is_busy && !connection.awaits_receipt())
+    session.has_partial_request() || session.is_in_transaction() || session.is_watching()
 }
 
 /// Whether a server that knows no master closes the connection instead of answering this command.

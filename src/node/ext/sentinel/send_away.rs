@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use super::connection::{send_away, send_away_between_requests};
+use super::connection::{must_continue, send_away, send_away_between_requests};
 use super::role;
 use crate::node::client::{Client, Connection};
 use crate::node::context::Node;
@@ -41,7 +41,7 @@ pub fn before_stop(node: &Node) -> bool {
     close(node, |_, connection| {
         connection.with_sentinel(|it, _| it.is_leaving = true);
         let is_idle = connection.replies().is_answered();
-        is_any_left |= !is_idle;
+        is_any_left |= !is_idle || must_continue(connection);
         is_idle && send_away_between_requests(connection).is_some()
     });
     is_any_left

@@ -99,6 +99,18 @@ fn a_message_stays_behind_collected_ones_but_ahead_of_the_end_of_its_subscriptio
 }
 
 #[test]
+fn the_end_of_another_subscription_does_not_reorder_messages() {
+    let mut driver = at_version_6();
+    driver.receive("SUBSCRIBE a c\nUNSUBSCRIBE c\nSUBSCRIBE b\n");
+    [0, 3].into_iter().for_each(|slot| driver.answer(slot, 6));
+    assert!(confirm(&mut driver, 1) && push(&mut driver, 3, 7));
+    let later = Reply::List(["message", "a", "m8"].map(|it| Reply::Value(it.into())).into());
+    driver.connection.with_subscriber(|it, mut view| it.push_message((1, 8), &later, &mut view));
+    assert!(confirm(&mut driver, 2) && confirm(&mut driver, 3));
+    assert!(driver.send().replace('\n', " ").ends_with("+m7 *3 +message +a +m8 "));
+}
+
+#[test]
 fn a_subscription_with_an_unknown_outcome_closes_the_connection() {
     let mut driver = at_version_6();
     driver.receive("SUBSCRIBE c\n");
