@@ -227,10 +227,10 @@ fn an_early_connection_keeps_its_set_up_and_what_had_to_wait_is_answered_after_t
     }
 
     drop(fs::OpenOptions::new().write(true).open(&segment).expect("open the pipe"));
+    assert!(subscriber.try_reply().expect("a confirmation").concat().contains("subscribe"));
     assert_eq!(client.call("INCR n"), ":1");
     let info = client.request("CLIENT INFO").concat();
     assert!(info.contains(" name=early ") && info.contains(" db=3 "), "{info}");
-    assert!(subscriber.try_reply().expect("a confirmation").concat().contains("subscribe"));
     assert!(stranger.line().starts_with("-WRONGPASS"));
     assert_eq!(anonymous.read_to_end(), "", "its SELECT has turned out to need a login");
 }

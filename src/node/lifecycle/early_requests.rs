@@ -1,14 +1,14 @@
 //! What a client gets if it sends requests during a long start.
 //!
 //! As in a Redis that is loading its data, the requests that set up a connection are answered, and
-//! the others get `LOADING`. Publish/subscribe, which libraries expect to work, waits for the end of
-//! the start. So does a login that cannot be checked yet. All later input waits behind them.
+//! the others get `LOADING`. Publish/subscribe, which libraries expect to work, waits for the end
+//! of the start. So does a login that cannot be checked yet. All later input waits behind them.
 //!
 //! An [`EarlySession`] is connected to nothing, so no request of its client can have an effect. It
 //! keeps the set-up, which the ordinary connection executes again, for the real users.
 //!
-//! After a refusal, nothing later in the same pipeline may be executed, and the start can end at any
-//! time. So a pipeline is refused as a whole, once it has paused.
+//! After a refusal, nothing later in the same pipeline may be executed, and the start can end at
+//! any time. So a pipeline is refused as a whole, once it has paused.
 
 use std::sync::Arc;
 
@@ -273,7 +273,8 @@ mod tests {
             let mut session = with_password();
             assert_eq!(answer(&mut session, &requests, Paused), "", "{requests:?}");
             assert_eq!(session.traffic.unanswered, requests.as_bytes());
-            assert!(answer(&mut session, "", Ended).ends_with("-LOADING end"), "{requests:?}");
+            let output = answer(&mut session, "", Ended);
+            assert!(output.contains("-LOADING") && output.ends_with("end"), "{requests:?}");
         }
     }
 

@@ -100,8 +100,8 @@ pub struct Hooks<'a> {
 }
 
 /// Transfers leadership, lets the clients leave, answers the requests that were accepted, and waits
-/// for the features to finish their work. Returns early at a second signal, and with an error if the
-/// disk fails in the meantime.
+/// for the features to finish their work. Returns early at a second signal, and with an error if
+/// the disk fails in the meantime.
 pub fn stop_gracefully(
     server: &SharedServer,
     links: &Links,

@@ -207,7 +207,7 @@ fn a_program_that_subscribes_and_then_reads_gets_the_value_or_its_message() {
     cluster.set("teaching", "faults = true");
     cluster.start_all();
     let [mut worker, mut listener, mut reader] = [(); 3].map(|()| publisher(&cluster, 1));
-    assert!(!reader.call("FAULT DISK 2s").starts_with('-'));
+    assert!(call(&mut reader, "FAULT DISK 2s").contains("2000 ms longer"));
     let mut observer = open(&cluster, 1);
     let mut last_index = || {
         let info = observer.request("INFO raft");
