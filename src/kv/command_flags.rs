@@ -32,6 +32,8 @@ pub(crate) enum Flag {
     SetsDeadline,
     /// It has the options of SORT, whose patterns may name any key.
     Sorts,
+    /// It writes only if an option names a destination, as STORE does.
+    MayStore,
     /// It changes the subscriptions, as its third argument says.
     EditsSubscriptions,
     /// It reports the memory of a key, which differs between servers.

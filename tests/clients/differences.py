@@ -25,7 +25,6 @@ DIFFERENCES = [
      (OK, 5, 5), (Fails("TOOBIG"), 0, 0)),
     ("HELLO 1: back to lines, for whoever types", ("HELLO 1", "PING"), (Fails("NOPROTO"), PONG),
      (ANYTHING, PONG)),
-    ("no geo", ("GEOADD ~g 1 1 a", "DEL ~g"), (1, 1), (Fails("ERR", "unknown command"), 0)),
     ("settings stand in cluster.toml", ("CONFIG SET appendonly no",), (OK,),
      (Fails("ERR", "cluster.toml"),)),
     ("INFO in a script says nothing about one server",

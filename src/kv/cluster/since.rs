@@ -127,6 +127,8 @@ pub(crate) const MOVED_CHARGES: ClusterVersion = ClusterVersion::V8;
 
 /// A write that deletes or overwrites a key, or removes a member, discards its held elements.
 pub(crate) const DISCARDED_POPS: ClusterVersion = ClusterVersion::V9;
+/// ZSCAN has the option NOSCORES.
+pub(crate) const SCAN_NOSCORES: ClusterVersion = ClusterVersion::V9;
 /// SPOP may be held like the other pops.
 pub(crate) const HELD_SET_POPS: ClusterVersion = ClusterVersion::V9;
 /// A server may renew a held pop whose reply waits for a slow reader.

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `string`, `hash`, `list`, `set`, `sorted_set`, `stream` | the data types |
 //! | `bits`, `hyperloglog` | structures within a string |
+//! | `geo` | positions within a sorted set |
 //! | `keys`, `expiry`, `scan`, `range`, `sort`, `dump` | the commands on keys of any type |
 //! | `blocking`, `channels`, `settings` | pops that wait, PUBLISH, and replicated settings |
 //! | `redelivery` | popped elements that are held until their client has them |
@@ -34,6 +35,7 @@ mod channels;
 mod dump;
 mod execute;
 mod expiry;
+mod geo;
 mod hash;
 mod hyperloglog;
 mod keys;

@@ -22,7 +22,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "SORT" "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] \
         [STORE newkey]", at_least(1), Grow(sort),
         [Write Set SortedSet List Slow Dangerous] [At(0): Read, Found(destination): Write]
-        + HasKeysInOptions + Sorts,
+        + HasKeysInOptions + Sorts + MayStore,
         "returns or stores the elements of a list, set or sorted set in order";
     "SORT_RO" "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]",
         at_least(1), Read(sort_read_only),

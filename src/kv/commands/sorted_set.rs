@@ -49,7 +49,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "ZRANDMEMBER" "key [count] [WITHSCORES]", at_least(1), Read(random_members),
         [Read SortedSet Slow] [At(0): Read],
         "returns random members; a negative count allows repetitions";
-    "ZSCAN" "key cursor [MATCH glob] [COUNT n]", at_least(2), Read(scan),
+    "ZSCAN" "key cursor [MATCH glob] [COUNT n] [NOSCORES]", at_least(2), Read(scan),
         [Read SortedSet Slow] [At(0): Read] + MatchesGlob,
         "returns the next cursor and some members with their scores";
 
@@ -142,12 +142,12 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
 // Single members
 
 #[derive(Clone, Copy, Default)]
-struct AddOptions {
-    only_new: bool,
-    only_existing: bool,
+pub(super) struct AddOptions {
+    pub(super) only_new: bool,
+    pub(super) only_existing: bool,
     only_greater: bool,
     only_less: bool,
-    counts_changes: bool,
+    pub(super) counts_changes: bool,
     increments: bool,
 }
 
@@ -210,10 +210,21 @@ fn add(
         }
         sum = Some(double(writer.budget, *score)?);
     }
+    let count = add_scored(writer, key, &pairs, options)?;
+    Ok(sum.unwrap_or(integer(count)))
+}
+
+/// Returns the number of members that are new or, with CH, that have changed.
+pub(super) fn add_scored(
+    writer: &mut Writer<'_, '_>,
+    key: &Bytes,
+    pairs: &[(&Bytes, f64)],
+    options: AddOptions,
+) -> Result<usize, Failure> {
     let event = if options.increments { "zincr" } else { "zadd" };
     let (mut added, mut changed) = (0, 0);
     writer.update_as(event, key, |set: &mut SortedSet| {
-        for &(member, score) in &pairs {
+        for &(member, score) in pairs {
             let should_update = |old| old != Some(score) && options.allow(old, score);
             let old = set.insert_if(member, stored_score(score), &should_update);
             if should_update(old) {
@@ -223,7 +234,7 @@ fn add(
         }
         changed
     })?;
-    Ok(sum.unwrap_or(integer(if options.counts_changes { changed } else { added })))
+    Ok(if options.counts_changes { changed } else { added })
 }
 
 fn increment(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
@@ -545,7 +556,7 @@ fn count_common(reader: Reader<'_>, arguments: Arguments<'_>) -> Executed {
 // Results
 
 /// A new sorted set of `len` members, charged for.
-fn collect(
+pub(super) fn collect(
     budget: &Budget,
     len: usize,
     members: &mut dyn Iterator<Item = Scored<'_>>,
@@ -560,7 +571,12 @@ fn collect(
     members.map(|(member, score)| charge(&member).map(|()| (member, score + 0.0))).collect()
 }
 
-fn store(writer: &mut Writer<'_, '_>, event: &str, destination: &Bytes, set: SortedSet) -> Reply {
+pub(super) fn store(
+    writer: &mut Writer<'_, '_>,
+    event: &str,
+    destination: &Bytes,
+    set: SortedSet,
+) -> Reply {
     let length = integer(set.len());
     writer.replace_as(event, destination, set.into());
     length
@@ -587,7 +603,7 @@ pub(super) fn with_double([member, score]: [Reply; 2]) -> [Reply; 2] {
     [member, as_double(score)]
 }
 
-fn double(budget: &Budget, score: f64) -> Executed {
+pub(super) fn double(budget: &Budget, score: f64) -> Executed {
     text(budget, score).map(as_double)
 }
 

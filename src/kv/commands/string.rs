@@ -6,6 +6,7 @@
 //! A command that reads a key's string fails with WRONGTYPE if the key holds a collection. SET and
 //! MSET replace a value of any type.
 
+mod many;
 mod subsequence;
 
 use super::expiry::{Lifetime, positive_expiry};
@@ -141,6 +142,18 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         Read(subsequence::describe),
         [Read String Slow] [At(0): Read, At(1): Read],
         "returns the longest common subsequence of two values, or its length or place";
+
+    since V9 in Data;
+    "DELIFEQ" "key old", exactly(2), Shrink(delete_if_same),
+        [Write String Fast] [At(0): Write] Arguments,
+        "deletes the key if its value equals old: 1 if deleted, otherwise 0";
+
+    since V9 in Expiry;
+    "MSETEX" "numkeys key value [key value ...] [NX|XX] \
+        [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL]", at_least(3),
+        Grow(many::set_with_expiry),
+        [Write String Slow] [CountedPairs(0): Write] Arguments + SetsDeadline,
+        "sets all the keys with one expiry, or none of them: 1 if set, otherwise 0";
 
     since V6 in Log;
     "SET" "key value IFNE old [GET] [PX milliseconds|PXAT milliseconds|KEEPTTL]", between(4, 7),
@@ -803,6 +816,13 @@ fn delete_if(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
     let is_equal = current.equals(old);
     let holds = if is(condition, "IFEQ") { is_equal } else { is(condition, "IFNE") && !is_equal };
     Ok(flag(holds && writer.delete(key)))
+}
+
+/// DELIFEQ key old
+fn delete_if_same(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
+    let (key, old) = (arguments.word()?, arguments.word()?);
+    let is_equal = writer.reader().string(key)?.is_some_and(|current| current.equals(old));
+    Ok(flag(is_equal && writer.delete(key)))
 }
 
 /// GETEX key [PERSIST|EX s|PX ms|EXAT s|PXAT ms]

@@ -5,7 +5,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, CommandRow, Flag, Keys, ParseLimits, Parsed, Run, Section, Spec};
 use super::{
-    bits, blocking, channels, dump, expiry, hash, hyperloglog, keys, leases, list, range,
+    bits, blocking, channels, dump, expiry, geo, hash, hyperloglog, keys, leases, list, range,
     redelivery, scan, set, settings, sort, sorted_set, stream, string,
 };
 use crate::kv::access::{AclCategory, KeyAccess};
@@ -33,6 +33,7 @@ const FILES: &[&[CommandRow]] = &[
     dump::COMMANDS,
     hyperloglog::COMMANDS,
     leases::COMMANDS,
+    geo::COMMANDS,
 ];
 
 /// Every row. A row is known by its position here, which is never stored or sent.
@@ -217,7 +218,12 @@ impl Call {
         let has = |flag| self.spec().has(flag);
         has(Flag::MovesData)
             || has(Flag::EditsSubscriptions) && *self.arguments[2] == *b"ADD"
-            || has(Flag::Sorts) && self.writes() && self.keys().count() == 1 // without STORE
+            || self.omits_destination()
+    }
+
+    /// Whether the command could store its result, and this call only returns it.
+    pub(in crate::kv) fn omits_destination(&self) -> bool {
+        self.spec().has(Flag::MayStore) && self.keys().count() == 1
     }
 
     /// Whether the outcome may depend on keys that are not among the arguments.

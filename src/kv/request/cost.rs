@@ -177,7 +177,7 @@ impl Growth {
                 None => parse_integer(it).unwrap_or(0) / 8,
             });
             offsets.max().unwrap_or(0).max(0).unsigned_abs().min(call.value_bytes_max)
-        } else if spec.has(Flag::AddsLittle) || spec.has(Flag::Sorts) && !has("STORE") {
+        } else if spec.has(Flag::AddsLittle) || call.omits_destination() {
             0
         } else if spec.has(Flag::Sorts) && has("GET") {
             CREATED_BYTES_MAX // each GET can repeat one stored value for each element

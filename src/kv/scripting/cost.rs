@@ -109,8 +109,10 @@ pub(super) fn charge_write(
     let is = |category| parsed.spec.is_in(category);
     let (stores, arguments) = (parsed.action.needs_space(), words.len().saturating_sub(2));
     let are_pairs = stores && (is(AclCategory::Hash) || is(AclCategory::SortedSet));
-    let elements = if are_pairs { arguments / 2 } else { arguments }.max(1);
-    let work = if is(AclCategory::SortedSet) {
+    let element_words = if is(AclCategory::Geo) { 3 } else { 1 + usize::from(are_pairs) };
+    let elements = (arguments / element_words).max(1);
+    let is_sorted_set = is(AclCategory::SortedSet) || is(AclCategory::Geo);
+    let work = if is_sorted_set {
         elements * budget.visits_of(Step::AddToSortedSet)
     } else if is(AclCategory::Hash) || is(AclCategory::Set) {
         elements * budget.visits_of(Step::AddToSet)
@@ -132,7 +134,7 @@ pub(super) fn charge_write(
         || is(AclCategory::List) && !parsed.spec.has(Flag::WritesAnywhere);
     let argument_bytes = if stores { Budget::size_of_elements(elements, bytes) } else { 0 };
     // A sorted set has each member in two trees.
-    let trees = if is(AclCategory::SortedSet) { 2 } else { 1 };
+    let trees = if is_sorted_set { 2 } else { 1 };
     Ok(Write { argument_bytes, elements: elements * trees, is_at_end })
 }
 

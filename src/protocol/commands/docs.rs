@@ -156,6 +156,7 @@ fn docs_of(spec: &Spec) -> Reply {
         Section::Stream => "stream",
         Section::Bitmap => "bitmap",
         Section::HyperLogLog => "hyperloglog",
+        Section::Geo => "geo",
         Section::Transactions => "transactions",
         Section::Scan => "generic",
         Section::Server | Section::Log => "server",
@@ -250,6 +251,7 @@ fn kind(name: &str) -> &'static str {
     match name {
         "key" | "key1" | "key2" | "newkey" | "destination" => "key",
         "score" | "weight" => "double",
+        "longitude" | "latitude" | "radius" | "width" | "height" => "double",
         "glob" => "pattern",
         "seconds" | "milliseconds" | "number" | "n" | "index" | "offset" | "count" | "start"
         | "end" | "cursor" | "version" | "sequence" | "numkeys" | "stop" | "rank" => "integer",

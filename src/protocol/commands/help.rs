@@ -29,13 +29,13 @@ const FIRST_PAGE: &[&str] = &[
     "  HELP SET               explains one command; HELP LOCK explains locks",
     "  HELP @keys             lists the commands of one topic. The others are",
     "      @transaction @expiry @scan @server @connection @pubsub @scripting",
-    "      @string @hash @list @set @sortedset @stream @bitmap @hyperloglog",
+    "      @string @hash @list @set @sortedset @stream @bitmap @hyperloglog @geo",
     "  HELP @all              lists every command",
     "  HELP @syntax           explains quotes, escapes and error codes",
 ];
 
 /// The sections, in the order in which they are listed, each with its title and its topic.
-const SECTIONS: [(Section, &str, &str); 13] = [
+const SECTIONS: [(Section, &str, &str); 14] = [
     (Section::Data, "Keys and values", "@keys"),
     (Section::Transactions, "Conditional writes and transactions", "@transaction"),
     (Section::Expiry, "Expiry", "@expiry"),
@@ -49,6 +49,7 @@ const SECTIONS: [(Section, &str, &str); 13] = [
     (Section::Stream, "Streams", "@stream"),
     (Section::Bitmap, "Bits", "@bitmap"),
     (Section::HyperLogLog, "HyperLogLogs", "@hyperloglog"),
+    (Section::Geo, "Geospatial indexes", "@geo"),
 ];
 
 const SYNTAX: &[&str] = &[

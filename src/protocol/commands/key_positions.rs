@@ -19,14 +19,16 @@ pub(super) fn fixed(spec: &Spec) -> (i64, i64, i64) {
         Positions::From(at) => Some((position(at), -1, 1)),
         Positions::AllButLast(at) => Some((position(at), -2, 1)),
         Positions::EveryOther(at) => Some((position(at), -1, 2)),
-        Positions::Counted(_) | Positions::Found(_) => None,
+        Positions::Counted(_) | Positions::CountedPairs(_) | Positions::Found(_) => None,
     });
     ranges.reduce(|(first, ..), (_, last, _)| (first, last, 1)).unwrap_or_default()
 }
 
 /// Whether [`fixed`] may miss keys, so that a client must ask COMMAND GETKEYS.
 pub(super) fn are_movable(spec: &Spec) -> bool {
-    let is_counted = |(positions, _): &(Positions, _)| matches!(positions, Positions::Counted(_));
+    let is_counted = |(positions, _): &(Positions, _)| {
+        matches!(positions, Positions::Counted(_) | Positions::CountedPairs(_))
+    };
     spec.has(Flag::HasKeysInOptions) || spec.keys.listed().iter().any(is_counted)
 }
 

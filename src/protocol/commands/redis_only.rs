@@ -9,8 +9,7 @@ use crate::kv::commands::is;
 
 const COMMANDS: &str = "\
     bgrewriteaof debug \
-    failover fcall fcall_ro geoadd geodist geohash geopos georadius \
-    georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
+    failover fcall fcall_ro hexpire \
     hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl \
     migrate pfdebug pfselftest psync \
     replconf replicaof restore-asking shutdown slaveof sync";
@@ -35,8 +34,8 @@ const NEWER_COMMANDS: &str = "\
     armset arnext arop arring arscan arseek arset client|capa client|import-source \
     cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations cluster|migrateslots \
     cluster|migration cluster|slot-stats cluster|syncslots clusterscan commandlog commandlog|get \
-    commandlog|help commandlog|len commandlog|reset delifeq digest hgetdel hgetex hotkeys \
-    hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop hsetex increx msetex \
+    commandlog|help commandlog|len commandlog|reset digest hgetdel hgetex hotkeys \
+    hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop hsetex increx \
     script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange \
     vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack";
 
@@ -64,11 +63,7 @@ pub fn contains(name: &[u8]) -> bool {
 
 /// The feature that a command belongs to, if that is left out on purpose.
 pub fn left_out_feature(command: &[u8]) -> Option<&'static str> {
-    let features = [
-        ("geo", "geospatial indexes"),
-        ("fcall", "functions"),
-        ("h", "expiry times of hash fields"),
-    ];
+    let features = [("fcall", "functions"), ("h", "expiry times of hash fields")];
     let has_prefix = |prefix: &str| command.get(..prefix.len()).is_some_and(|it| is(it, prefix));
     let (_, feature) = features.into_iter().find(|(prefix, _)| has_prefix(prefix))?;
     (contains(command) && !command.contains(&b'|')).then_some(feature)

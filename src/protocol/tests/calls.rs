@@ -116,6 +116,22 @@ fn below_version_6_no_call_and_no_other_database_leaves_the_session() {
 }
 
 #[test]
+fn below_version_9_the_geo_commands_msetex_and_delifeq_are_refused() {
+    let mut server = Server::default();
+    server.session.set_cluster_version(ClusterVersion::V8);
+    for line in
+        ["GEOADD k 1 2 m", "GEOPOS k m", "GEORADIUS k 1 2 3 m", "MSETEX 1 k v", "DELIFEQ k v"]
+    {
+        let reply = server.call(format!("{line}\n"));
+        assert!(
+            reply.starts_with("-ERR this ") && reply.contains("needs cluster version 9"),
+            "{reply}"
+        );
+    }
+    assert_eq!(server.machine.applied_index(), 0);
+}
+
+#[test]
 fn below_version_6_no_write_is_too_large_for_an_older_server() {
     let mut server = Server::with_limits(Limits::default());
     for line in ["SETRANGE k 16000000 x\n", "ONCE me 1 SETRANGE k 16000000 x\n"] {
@@ -150,6 +166,10 @@ fn command_and_help_describe_calls() {
             ("COMMAND INFO hset", "*1 *10 +hset :-4 *3 +write +denyoom +fast :1 :1 :1"),
             ("COMMAND INFO bitop", "*1 *10 +bitop :-4 *2 +write +denyoom :2 :-1 :1"),
             ("COMMAND INFO zdiff", "*1 *10 +zdiff :-3 *2 +readonly +movablekeys :0 :0 :0"),
+            ("COMMAND INFO msetex", "*1 *10 +msetex :-4 *3 +write +denyoom +movablekeys :0 :0 :0"),
+            ("COMMAND INFO geosearchstore", "*1 *10 +geosearchstore :-8 *2 +write +denyoom :1 :2"),
+            ("COMMAND GETKEYS msetex 2 a 1 b 2 EX 9", "*2 +a +b "),
+            ("COMMAND GETKEYS georadius g 1 1 1 m STORE store ASC", "*2 +g +store "),
             ("COMMAND GETKEYS zunionstore d 2 a b WEIGHTS 1 2", "*3 +d +a +b "),
             ("COMMAND GETKEYS sort l LIMIT 0 1 STORE d", "*2 +l +d "),
             ("COMMAND GETKEYS once me 1 mset a 1 b 2", "*2 +a +b "),
@@ -165,7 +185,7 @@ fn command_and_help_describe_calls() {
 
 #[test]
 fn what_is_left_out_says_so() {
-    for line in ["GEOADD k 1 2 m", "FCALL f 0", "FUNCTION LOAD x", "MODULE LOAD x", "HTTL k"] {
+    for line in ["FCALL f 0", "FUNCTION LOAD x", "MODULE LOAD x", "HTTL k"] {
         let reply = replies(resp(line));
         assert!(reply.starts_with("-ERR unknown ") && reply.contains("left out"), "{reply}");
     }

@@ -20,9 +20,9 @@ use crate::sim::base::{Feature, PerTenThousand, Random};
 const DATABASES: [i64; 2] = [5, 6];
 
 /// The sections whose commands work on keys of their own type.
-const TYPES: [Section; 8] = {
-    use Section::{Bitmap, Data, Hash, HyperLogLog, List, Set, SortedSet, Stream};
-    [Data, Hash, List, Set, SortedSet, Bitmap, HyperLogLog, Stream]
+const TYPES: [Section; 9] = {
+    use Section::{Bitmap, Data, Geo, Hash, HyperLogLog, List, Set, SortedSet, Stream};
+    [Data, Hash, List, Set, SortedSet, Bitmap, HyperLogLog, Stream, Geo]
 };
 
 /// An edit beyond this offset makes a string one of pages.
@@ -146,6 +146,10 @@ fn line_of(spec: &Spec, random: &mut Random) -> String {
             "database" => random.pick(&DATABASES).to_string(),
             "id" => random.pick(&["*", "*", "0", ">"]).to_owned(),
             "type" => random.pick(&["u8", "list"]).to_owned(),
+            "unit" => random.pick(&["M", "KM", "MI"]).to_owned(),
+            "radius" | "width" | "height" => random.pick(&["1", "500"]).to_owned(),
+            "vertices" => "3".to_owned(),
+            "coordinates" => "0 0 4 1 1 4".to_owned(),
             "cursor" => "0".to_owned(),
             "glob" | "pattern" => "*".to_owned(),
             "min" | "max" | "start" | "end" => random.pick(&["-", "+", "0", "2", "-1"]).to_owned(),

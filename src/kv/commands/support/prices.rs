@@ -41,6 +41,10 @@ pub(in crate::kv) enum Step {
     /// Sorting an element for SORT.
     Sort,
     FormatScore,
+    /// Decoding a position, and computing its distance from another.
+    MeasureDistance,
+    /// Parsing a vertex of a polygon, and adding it to the polygon's center.
+    ReadVertex,
     /// Comparing 64 pairs of bytes for LCS.
     CompareSubsequences,
     EditBitField,
@@ -92,6 +96,8 @@ impl Step {
             Step::CollectScored => (0, 96, 0),
             Step::Sort => (12, 112, 0),
             Step::FormatScore => (10, 0, 0),
+            Step::MeasureDistance => (2, 0, 0),
+            Step::ReadVertex => (8, 32, 0),
             Step::CompareSubsequences => (1, 8, 0),
             Step::EditBitField => (30, 160, 0),
             Step::EditPage => (60, 0, 0),

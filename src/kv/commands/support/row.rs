@@ -111,6 +111,7 @@ pub enum Section {
     SortedSet,
     Bitmap,
     HyperLogLog,
+    Geo,
     Stream,
     /// HELP does not list it, because only the log has this call. A server proposes it by itself,
     /// or for options of a parsed command that `Command` cannot express. The call then has the
@@ -153,6 +154,8 @@ pub(crate) enum Positions {
     EveryOther(usize),
     /// The argument here says how many keys follow it.
     Counted(usize),
+    /// The argument here says how many keys follow it, each followed by its value.
+    CountedPairs(usize),
     /// It depends on the options.
     Found(fn(&[Bytes]) -> Range<usize>),
 }
@@ -273,6 +276,10 @@ impl Positions {
     /// Valid positions in `arguments`. There are none if a count is invalid, because the command
     /// fails.
     pub(crate) fn among(self, arguments: &[Bytes]) -> StepBy<Range<usize>> {
+        let count_at = |at: usize| {
+            let count = arguments.get(at).and_then(|count| parse_integer(count));
+            count.and_then(|count| usize::try_from(count).ok()).unwrap_or(0)
+        };
         let (start, count) = match self {
             Positions::At(at) => (at, 1),
             Positions::From(at) => (at, arguments.len().saturating_sub(at)),
@@ -281,14 +288,13 @@ impl Positions {
                 return (at..arguments.len()).step_by(2);
             }
             Positions::EveryOther(at) => (at, 0),
-            Positions::Counted(at) => {
-                let count = arguments.get(at).and_then(|count| parse_integer(count));
-                (at + 1, count.and_then(|count| usize::try_from(count).ok()).unwrap_or(0))
-            }
+            Positions::Counted(at) => (at + 1, count_at(at)),
+            Positions::CountedPairs(at) => (at + 1, count_at(at).saturating_mul(2)),
             Positions::Found(find) => return find(arguments).step_by(1),
         };
         let end = start.saturating_add(count);
-        if end <= arguments.len() { start..end } else { 0..0 }.step_by(1)
+        let step = if matches!(self, Positions::CountedPairs(_)) { 2 } else { 1 };
+        if end <= arguments.len() { start..end } else { 0..0 }.step_by(step)
     }
 }
 

@@ -41,6 +41,11 @@ pub(in crate::kv::commands) fn page<'a, T>(
                 return Err(Failure::new("NOVALUES option can only be used in HSCAN"));
             }
             has_values = false;
+        } else if version >= since::SCAN_NOSCORES
+            && arguments.spec.is_in(AclCategory::SortedSet)
+            && arguments.keyword("NOSCORES")
+        {
+            has_values = false;
         } else {
             return Err(Failure::syntax());
         }

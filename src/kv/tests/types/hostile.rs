@@ -9,7 +9,7 @@ use super::dump::PAYLOADS;
 use super::{Client, render, unescape};
 use crate::kv::StateMachine;
 use crate::kv::access::KeyAccess;
-use crate::kv::commands::{Budget, Flag, Random, Spec, TABLE};
+use crate::kv::commands::{Budget, Flag, Random, Section, Spec, TABLE};
 use crate::kv::store::Value;
 use crate::kv::tests::prelude::*;
 
@@ -67,10 +67,25 @@ pub(super) fn pick(random: &Random, words: &str) -> Bytes {
     }
 }
 
+/// The usage of a geo command with one center, one shape and at most one destination.
+fn geo_usage(spec: &Spec, random: &Random) -> String {
+    let parts = spec.usage.split_inclusive(['[', ']']).map(|part| {
+        if !part.contains('|') || !part.contains(' ') {
+            return part.to_owned();
+        }
+        let phrases: Vec<_> = part.trim_end_matches(']').split('|').collect();
+        format!("] {}", phrases[random.below(phrases.len())])
+    });
+    let usage = parts.collect::<String>().replace("[] ", "");
+    usage.replace("coordinates", &"longitude latitude ".repeat(3))
+}
+
 /// Arguments that follow the usage, but for a few.
 pub(super) fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
     let (mut words, mut is_skipped, mut depth) = (Vec::new(), false, 0);
-    for token in spec.usage.split_whitespace() {
+    let is_geo = spec.section == Section::Geo;
+    let usage = if is_geo { &geo_usage(spec, random) } else { spec.usage };
+    for token in usage.split_whitespace() {
         if depth == 0 {
             is_skipped = token.starts_with('[') && random.below(2) == 0;
         }
@@ -81,6 +96,14 @@ pub(super) fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
             b"..." => continue,
             b"numkeys" => "1 2",
             b"min" | b"max" => "- + [1 (1 0 1 inf",
+            b"old" => "1 12 12",
+            b"unit" => "M KM FT MI",
+            b"vertices" => "3",
+            // Small scores are positions in the south-western corner of the map.
+            b"longitude" => "-180 -179.9 0 180",
+            b"latitude" => "-85.05112878 -85 0 85.05112878",
+            b"radius" | b"width" | b"height" => "0 1 100000 inf",
+            b"key" if is_geo => "none string zset zset1 zset2",
             b"type" => "i1 u8 i64 u63 hash",
             [b'k', b'e', b'y', ..] if spec.name.starts_with('X') => STREAM_KEYS,
             b"key" if spec.name.contains("LOCK") => "none string list lock lock lock",

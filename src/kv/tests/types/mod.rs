@@ -21,6 +21,7 @@ mod entries;
 mod entry_budget;
 mod events;
 mod full_store;
+mod geo;
 mod hash;
 mod hostile;
 mod hyperloglog;

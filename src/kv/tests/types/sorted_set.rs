@@ -1,6 +1,7 @@
 //! The commands of sorted sets. The expected outcomes are those of Redis.
 
 use super::{Client, check};
+use crate::kv::cluster::ClusterVersion;
 
 #[test]
 fn zadd_follows_its_options() {
@@ -278,5 +279,15 @@ fn a_command_that_exceeds_its_budget_is_refused_and_loses_no_member() {
             assert!(outcome.starts_with(error), "{line}: {outcome}");
             client.check("ZCARD z => :4");
         }
+    }
+}
+
+#[test]
+fn a_log_entry_has_noscores_from_version_9() {
+    for (version, expected) in
+        [(ClusterVersion::V8, "[:1 -ERR syntax error]"), (ClusterVersion::V9, "[:1 [0 [a]]]")]
+    {
+        let mut client = Client { server: super::Server::raised_to(version), ..Client::new() };
+        assert_eq!(super::render(&client.lines("ZADD z 1 a; ZSCAN z 0 NOSCORES")), expected);
     }
 }

@@ -84,3 +84,34 @@ fn lcs_refuses_strings_that_would_take_too_long() {
         ",
     );
 }
+
+#[test]
+fn msetex_sets_all_keys_with_their_expiry_or_none() {
+    check(
+        "MSETEX 2 a 1 b 2 NX PX 9000 => :1
+         PTTL b => :9000
+         MSETEX 2 c 3 b 3 NX => :0
+         MSETEX 2 b 3 c 3 XX => :0
+         MSETEX 2 b 3 c 3 EX 0 => -ERR invalid expire time in 'msetex' command
+         MSETEX 2 b 3 c => -ERR wrong number of key-value pairs
+         MSETEX 1 b 3 EX x KEEPTTL => -ERR syntax error
+         GET b => 2
+         MSETEX 2 b 4 c 4 KEEPTTL => :1
+         PTTL b => :8994
+         PTTL c => :-1
+         MSETEX 2 a 5 b 5 PXAT 1 => :1
+         EXISTS a b c => :1",
+    );
+}
+
+#[test]
+fn delifeq_deletes_only_an_equal_string() {
+    check(
+        "SET k v
+         DELIFEQ k w => :0
+         DELIFEQ k v => :1
+         DELIFEQ k v => :0
+         RPUSH k v
+         DELIFEQ k v => -WRONGTYPE",
+    );
+}

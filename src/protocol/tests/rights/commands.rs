@@ -85,7 +85,7 @@ fn the_small_subcommands_check_their_arguments() {
     admin.expect(&[
         ("ACL CAT", "*21 +keyspace +read +write"),
         ("ACL CAT Scripting", "*12 +eval +evalsha +eval_ro +evalsha_ro +script|load"),
-        ("ACL CAT geo", "*0"),
+        ("ACL CAT geo", "*10 +geoadd +geopos"),
         ("ACL CAT nope", "-ERR Unknown category 'nope'"),
         ("ACL GENPASS 0", "-ERR ACL GENPASS argument must be"),
         ("ACL GENPASS 4097", "-ERR ACL GENPASS argument must be"),

@@ -65,6 +65,24 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("y--y-", &["SORT_RO own:b BY own:*", "SORT_RO own:b GET own:*->f"]),
     ("-----", &["SORT own:b BY own:* STORE own:c", "SWAPDB 0 1"]),
     ("-y-y-", &["SORT $b"]),
+    (
+        "yy-y-",
+        &[
+            "GEOPOS $g m", "GEOHASH $g m", "GEODIST $g m n", "GEORADIUS_RO $g 1 1 1 m",
+            "GEOSEARCH $g FROMLONLAT 1 1 BYRADIUS 1 m", "GEORADIUSBYMEMBER_RO $g m 1 m",
+        ],
+    ),
+    ("-y-y-", &["GEORADIUS $g 1 1 1 m", "GEORADIUSBYMEMBER $g STORE 1 m"]),
+    ("-y--y", &["GEOADD $g 1 1 m", "DELIFEQ $a 1", "MSETEX 2 own:a 1 $b 2 EX 100"]),
+    (
+        "-y---",
+        &[
+            "GEORADIUS own:g 1 1 1 m STORE $h", "GEORADIUS $g 1 1 1 m STOREDIST own:h",
+            "GEORADIUSBYMEMBER own:g m 1 m STORE own:h COUNT 1 STOREDIST $h",
+            "GEOSEARCHSTORE $h own:g FROMMEMBER m BYBOX 1 1 m",
+            "GEOSEARCHSTORE own:h $g FROMMEMBER m BYBOX 1 1 m",
+        ],
+    ),
     ("yy-y-", &["PFCOUNT own:p $q"]),
     ("-y--y", &["PFADD $p 1"]),
     ("-y---", &["PFMERGE $p own:q", "PFMERGE own:p $q"]),

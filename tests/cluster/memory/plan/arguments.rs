@@ -166,6 +166,8 @@ fn choices(argument: &str, command: &str) -> &'static [&'static str] {
         "group" => &[GROUP],
         "channel" => &[CHANNEL],
         "type" => &["u8", "i64"],
+        "unit" => &["KM"],
+        "radius" | "width" | "height" => &["1", "100000"],
         "glob" => &["*"],
         "pattern" => &["nosort", "#"],
         "prefix" | "from" => &["a", "s"],

@@ -34,7 +34,7 @@ const fn value(key: &'static str, category: &'static str) -> Value {
 }
 
 /// A `tiny` collection has many short elements, and a `long` one has few long elements.
-pub const VALUES: [Value; 18] = [
+pub const VALUES: [Value; 20] = [
     value("list:tiny", "@list"),
     value("list:long", "@list"),
     value("set:tiny", "@set"),
@@ -43,6 +43,8 @@ pub const VALUES: [Value; 18] = [
     value("hash:long", "@hash"),
     value("zset:tiny", "@sortedset"),
     value("zset:long", "@sortedset"),
+    value("zset:tiny", "@geo"),
+    value("zset:long", "@geo"),
     value("stream:tiny", "@stream"),
     value("stream:long", "@stream"),
     value("string:number", "@string"),

@@ -88,6 +88,7 @@ fn key(spec: &Spec, random: &Random) -> Bytes {
         Section::List => "list",
         Section::Set => "set",
         Section::SortedSet => "zset zset zset set",
+        Section::Geo => "zset",
         Section::Stream => "stream",
         Section::Bitmap => "string",
         Section::HyperLogLog => "counter",
