@@ -121,6 +121,7 @@ run_external_clients() {
 
 run_external_redis() {
     external redis/differential.py
+    external redis/differential.py --valkey
     external redis/ordering.py
     external redis/importing.py
     external redis/lookalikes.py

@@ -11,6 +11,7 @@ SET string value [NX|XX] [GET] [KEEPTTL]; SET string value PXAT deadline; GET st
 MSET {string value}; MSETNX {string value}; MGET {any}; SETNX any value; GETSET string value
 APPEND string value; STRLEN string; SETRANGE string small value; GETRANGE string small small
 INCR string; DECRBY string index; INCRBY string integer; INCRBYFLOAT string float
+MSETEX 1 string value [NX|XX] [KEEPTTL]; MSETEX 2 any value string value [PXAT deadline] [NX|XX]
 GETEX string PERSIST; GETEX string PXAT deadline; LCS text text [LEN]; SET text value
 SETBIT string offset 0|1; GETBIT string offset; BITCOUNT string [index index] [BIT]
 BITPOS string 0|1 [index] [index] [BIT]; BITOP AND|OR|XOR any {string}; BITOP NOT any string
@@ -62,6 +63,14 @@ ZDIFF 2 zset zset|set [WITHSCORES]; ZDIFFSTORE zset 2 zset zset; ZINTERCARD 2 zs
 ZADD names {0 member}; ZLEXCOUNT names edge edge; ZRANGEBYLEX names edge edge [LIMIT index index]
 ZREVRANGEBYLEX names edge edge; ZREMRANGEBYLEX names edge edge; ZRANGE names edge edge BYLEX [REV]
 
+GEOADD places [NX|XX] [CH] {position place}; GEOADD places located; GEOPOS places {place}
+GEOHASH places {place}; GEODIST places place place [unit]; ZREM places {place}
+GEOSEARCH places center shape selection details; GEOSEARCHSTORE near places center shape selection
+GEORADIUS|GEORADIUS_RO places position circle selection details
+GEORADIUSBYMEMBER|GEORADIUSBYMEMBER_RO places place circle selection details
+GEORADIUS places position circle selection STORE near [WITHDIST]; ZRANGE near 0 -1 WITHSCORES
+GEORADIUSBYMEMBER places place circle selection STORE near; SET places:rare a; DEL places:rare
+
 XADD stream [NOMKSTREAM] next {member value}; XADD stream next a value; XADD stream next a 1 b 2
 XADD stream MAXLEN [=] count next a 1; XADD stream MINID id next a 1; XADD stream id|partial a 1
 XTRIM stream MAXLEN [=] count; XTRIM stream MINID id; XDEL stream {id}; XLEN stream
@@ -78,6 +87,32 @@ XCLAIM stream group consumer idle {id} [IDLE 90000000] [RETRYCOUNT index] [FORCE
 XCLAIM stream group consumer 0 id LASTID id
 XAUTOCLAIM stream group consumer idle first [COUNT count] [JUSTID]
 """
+
+# What only Valkey has, and enough other commands to give it data. Errors that Valkey words
+# differently from Redis are in differential.py.
+VALKEY_TEMPLATES = """
+SET string small; SET string value PXAT deadline; HSET hash {member value}; DEL any
+DELIFEQ string small; DELIFEQ any value
+ZADD zset {score member}; ZADD zset scored; ZSCAN zset 0 COUNT 99999 [MATCH glob] NOSCORES
+GEOADD places located; GEOSEARCH places [center] BYPOLYGON polygon selection details
+GEOSEARCH places BYPOLYGON polygon [shape]; GEOSEARCHSTORE near places BYPOLYGON polygon selection
+"""
+
+# Parts of templates. One of the alternatives is chosen.
+PHRASES = {
+    "center": ["FROMMEMBER place", "FROMLONLAT position"],
+    "shape": ["BYRADIUS circle", "BYBOX length length unit"],
+    "circle": ["length unit"],
+    "selection": ["[ASC|DESC] [COUNT count]", "[ASC|DESC] COUNT 1|5|150 ANY"],
+    "details": ["[WITHCOORD] [WITHDIST] [WITHHASH]"],
+}
+
+# The last bits of a distance depend on the C library, so the stored ones do not stay.
+DISTANCE_TEMPLATES = ["GEOSEARCHSTORE distances places center shape selection STOREDIST"]
+DISTANCE_TEMPLATES += ["GEORADIUS places position circle selection STOREDIST distances"]
+
+# A city, and where the grid of cells wraps around or has its coarsest edges.
+REGIONS = [(13.4, 52.5), (0, 0), (180, -20), (-70, 84), (100, -67)]
 
 # Approximate trims depend on the size of Redis' encoding, so this stream has short entries only.
 BLOCK_TEMPLATES = ["XTRIM blocks MAXLEN ~ count [LIMIT limit]", "XTRIM blocks MINID ~ id"]
@@ -104,14 +139,18 @@ DEADLINE_MS = 4_000_000_000_000
 
 
 class Commands:
-    def __init__(self, random):
+    def __init__(self, random, templates=TEMPLATES):
         self.random = random
-        self.templates = [it.strip() for it in re.split(r"[;\n]", TEMPLATES) if it.strip()]
+        self.templates = [it.strip() for it in re.split(r"[;\n]", templates) if it.strip()]
         self.last_ms = 0
         choice, between = random.choice, random.randint
         self.generators = {
             "text": lambda: f"text:{between(0, 1)}",
             "counter": lambda: f"counter:{between(0, 3)}",
+            "places": lambda: choice(["places:0", "places:1"] * 9 + ["places:rare"]),
+            "place": lambda: f"p{between(0, 300)}",
+            "length": lambda: choice([0, 1, 30, 500, 3000, 40000]) * random.uniform(0.5, 1),
+            "unit": lambda: choice(["m", "KM", "km", "ft", "mi"]),
             "member": lambda: choice(MEMBERS),
             "value": lambda: choice(MEMBERS + INTEGERS + [1.5, "3e2"]),
             "integer": lambda: choice(INTEGERS),
@@ -173,6 +212,17 @@ class Commands:
         if name in TYPES or name == "any":
             kind = choice(TYPES) if name == "any" or self.random.random() < 0.03 else name
             return [f"{kind}:{between(0, 2)}"]
+        if name in PHRASES:
+            return self.expand(choice(PHRASES[name]))
+        if name == "position":
+            return self.position(choice(REGIONS))
+        if name == "located":
+            numbers = self.random.sample(range(300), between(1, 200))
+            return [word for it in numbers for word in [*self.generate("position"), f"p{it}"]]
+        if name == "polygon":
+            # Valkey finds nothing if the center of a polygon is beyond the edge of the map.
+            region, count = choice([it for it in REGIONS if abs(it[1]) < 80]), between(3, 8)
+            return [count, *(word for _ in range(count) for word in self.position(region))]
         if name == "visitors":
             # Of every length modulo 8, and at times enough for a dense HyperLogLog.
             return [self.random.randbytes(between(1, 20)) for _ in range(choice([30, 700, 2000]))]
@@ -185,6 +235,13 @@ class Commands:
             pairs = [(between(0, 50), it) if name == "scored" else (it, 1) for it in members]
             return [word for pair in pairs for word in pair]
         return [self.generators[name]() if name in self.generators else name]
+
+    def position(self, region):
+        """A longitude and a latitude, between meters and hundreds of kilometers from `region`."""
+        spread = self.random.choice([0.001, 0.1, 1, 10])
+        longitude, latitude = (it + self.random.uniform(-spread, spread) for it in region)
+        latitude = latitude if latitude < 85 else 170 - latitude
+        return [(longitude + 180) % 360 - 180, latitude]
 
     def next_queued(self):
         """An invalid argument of COPY aborts a transaction here: see src/docs/use/redis.md."""
@@ -221,8 +278,11 @@ class Commands:
                 commands.append(self.expand("SELECT database"))
             elif draw < 0.026:
                 commands.append(self.expand("FLUSHDB|FLUSHDB|FLUSHALL [ASYNC]"))
-            elif draw < 0.028:
+            elif draw < 0.028 and any(it.startswith("X") for it in self.templates):
                 commands += self.stream_burst()
+            elif draw < 0.032 and any(it.startswith("GEORADIUS") for it in self.templates):
+                commands.append(self.expand(self.random.choice(DISTANCE_TEMPLATES)))
+                commands += [["ZRANGE", "distances", 0, -1, "WITHSCORES"], ["DEL", "distances"]]
             else:
                 commands.append(self.next())
         return commands

@@ -3,16 +3,19 @@
 
 Each seed uses one protocol version and one server. After the last, the state is compared once more
 after all servers have been killed and have restarted from a snapshot and their logs.
+
+With --valkey, the commands are those that only Valkey has, and Valkey takes the place of Redis.
 """
 
 import argparse
 import random
+import re
 import sys
 import urllib.request
 
 import current
 import servers
-from commands import Commands
+from commands import TEMPLATES, VALKEY_TEMPLATES, Commands
 
 PIPELINE = 200
 
@@ -20,13 +23,33 @@ UNORDERED = {"KEYS", "HKEYS", "HVALS", "SMEMBERS", "SINTER", "SUNION", "SDIFF", 
 UNORDERED |= {"SRANDMEMBER", "SSCAN", "HRANDFIELD", "ZRANDMEMBER"}
 UNORDERED_PAIRS = {"HGETALL", "HSCAN", "ZSCAN"}
 
+# Valkey's wording of an error, and Redis' wording, which is ours.
+VALKEY_ERRORS = {
+    "member .* does not exist": "could not decode requested zset member",
+    "BYRADIUS, BYBOX and BYPOLYGON": "BYRADIUS and BYBOX",
+}
+
 
 def normalize(command, reply):
     """Removes what Redis leaves open: the order within a set, the sign of a zero, and times."""
     name, (kind, contents) = command[0], reply
     if kind == "-":
         # Our errors are UTF-8, also where they quote a binary name: see src/docs/use/redis.md.
-        return kind, contents.decode(errors="replace").encode()
+        text = contents.decode(errors="replace")
+        for valkey, redis in VALKEY_ERRORS.items():
+            text = re.sub(valkey, redis, text)
+        return kind, text.encode()
+    if name == "GEOPOS" or "WITHCOORD" in command:
+        # Redis sometimes prints a digit more than the number needs. Valkey prints 17 decimals.
+        positions = contents if name == "GEOPOS" else [details[-1] for _, details in contents]
+        decimals = 9 if "BYPOLYGON" in command else 30
+        for numbers in filter(None, (numbers for _, numbers in positions)):
+            numbers[:] = [(kind, round(float(it), decimals)) for kind, it in numbers]
+    if command[:2] == ["ZRANGE", "distances"]:
+        words = [word for it in contents for word in (it[1] if it[0] == "*" else [it])]
+        return kind, list(
+            zip(words[::2], (f"{float(it):.7e}" for _, it in words[1::2]), strict=True)
+        )
     if name.startswith("Z"):
         kind, contents = without_negative_zero(reply)
     if not isinstance(contents, list):
@@ -38,11 +61,11 @@ def normalize(command, reply):
     if name == "XPENDING" and len(command) > 3:
         return kind, [item[:2] + item[3:] for _, item in contents]
     items = contents[1][1] if name.endswith("SCAN") else contents
-    if name == "ZSCAN":
+    if name == "ZSCAN" and command[-1] != "NOSCORES":
         # Only here does Redis still print 17 digits, if the set is large.
         items[1::2] = [(kind, float(score)) for kind, score in items[1::2]]
     has_pairs = "RAND" in name and str(command[-1]).startswith("WITH")
-    if name == "HSCAN" and command[-1] == "NOVALUES":
+    if name.endswith("SCAN") and command[-1] in ("NOVALUES", "NOSCORES"):
         items.sort()
     elif name in UNORDERED_PAIRS or has_pairs and items and items[0][0] != "*":
         items[:] = sorted(zip(items[::2], items[1::2], strict=True))
@@ -100,8 +123,8 @@ def compare_states(redis_port, port):
     return None
 
 
-def check_seed(seed, length, redis_port, port):
-    commands = [["FLUSHALL"], *Commands(random.Random(seed)).sequence(length)]
+def check_seed(seed, templates, length, redis_port, port):
+    commands = [["FLUSHALL"], *Commands(random.Random(seed), templates).sequence(length)]
     protocol = 2 + seed % 2
     expected = run(servers.Client(redis_port, protocol), commands)
     half = len(commands) // 2
@@ -124,12 +147,16 @@ def main():
     parser.add_argument("--seed", type=int, default=1, help="the first seed")
     parser.add_argument("--seeds", type=int, default=6, help="how many seeds")
     parser.add_argument("--commands", type=int, default=3000, help="commands per seed")
+    parser.add_argument("--valkey", action="store_true", help="compare with Valkey")
     arguments = parser.parse_args()
+    program = current.valkey_server() if arguments.valkey else current.server()
+    templates = VALKEY_TEMPLATES if arguments.valkey else TEMPLATES
     failures = 0
     cluster = servers.Cluster(3, has_http=True)
-    with servers.redis(program=current.server()) as redis_port, cluster:
+    with servers.redis(program=program) as redis_port, cluster:
         for seed in range(arguments.seed, arguments.seed + arguments.seeds):
-            difference = check_seed(seed, arguments.commands, redis_port, cluster.ports[seed % 3])
+            port = cluster.ports[seed % 3]
+            difference = check_seed(seed, templates, arguments.commands, redis_port, port)
             if difference:
                 failures += 1
                 print(f"FAILED  seed {seed}, {difference}", flush=True)

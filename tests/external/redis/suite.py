@@ -20,6 +20,7 @@ import servers
 UNITS = [f"type/{name}" for name in ["string", "incr", "hash", "list", "set", "zset"]]
 UNITS += ["type/stream", "type/stream-cgroups", "pubsub", "scripting"]
 UNITS += ["keyspace", "scan", "expire", "multi", "bitops", "bitfield", "sort", "dump"]
+UNITS += ["geo"]
 SHARE_MIN = 0.95
 
 # Left out on both sides: the tests that read Redis' replication stream.
