@@ -36,7 +36,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "sets the positions of the members and returns how many are new";
     "GEOPOS" "key [member ...]", at_least(1), Read(|it, words| describe(it, words, coordinates)),
         [Read Geo Slow] [At(0): Read] Arguments,
-        "returns the longitude and latitude of each member, with _ for each missing member";
+        "returns the longitude and latitude of each member, or _ if it is missing";
     "GEOHASH" "key [member ...]", at_least(1), Read(|it, words| describe(it, words, geohash)),
         [Read Geo Slow] [At(0): Read] Arguments,
         "returns the standard geohash of each member, with _ for each missing member";

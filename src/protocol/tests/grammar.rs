@@ -213,8 +213,10 @@ fn rows_are_consistent() {
         // Every second part is inside brackets.
         let required: String = spec.usage.split(['[', ']']).step_by(2).collect();
         if !spec.usage.contains('|') || !required.contains('|') {
+            // The fewest options of a search are `FROMMEMBER member BYRADIUS radius unit`.
+            let options = if spec.name.starts_with("GEOSEARCH") { 5 } else { 0 };
             // CONFIG GET without a pattern is an error of the subcommand.
-            let count = required.split_whitespace().count();
+            let count = required.split_whitespace().count() + options;
             assert!(count == spec.arity.min || spec.name == "CONFIG", "{}", spec.name);
         }
         let is_fixed = spec.arity.max == Some(spec.arity.min);
