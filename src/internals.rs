@@ -57,8 +57,8 @@ pub mod kv {
     pub mod request {
         pub use crate::kv::request::{
             Action, Call, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry,
-            Proposal, Query, RequestId, ScriptAction, ScriptCall, ScriptSource, SetReply,
-            Statement, Watch,
+            FunctionAction, Proposal, Query, RequestId, RestorePolicy, ScriptAction, ScriptCall,
+            ScriptSource, SetReply, Statement, Watch,
         };
         pub mod encoding {
             pub use crate::kv::request::encoding::{

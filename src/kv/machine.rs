@@ -309,6 +309,17 @@ impl StateMachine {
         &self.databases.scripts
     }
 
+    /// The numbers of functions and of their libraries.
+    pub(crate) fn function_counts(&self) -> [u64; 2] {
+        let table = &self.databases.functions;
+        [table.function_count() as u64, table.iter().len() as u64]
+    }
+
+    /// The code of each function library.
+    pub(crate) fn libraries(&self) -> Vec<Vec<u8>> {
+        self.databases.functions.iter().map(|library| library.text.to_vec()).collect()
+    }
+
     /// Takes what scripts have left for the server's log.
     pub(crate) fn take_script_log(&mut self) -> ScriptLog {
         std::mem::take(&mut self.script_log)

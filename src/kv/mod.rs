@@ -43,6 +43,7 @@
 //! | `collections` | the data structures of hashes, lists, sets, sorted sets and streams |
 //! | `rdb` | Redis' serialization format, for DUMP, RESTORE, `import` and `export` |
 //! | `numeral` | reads floating-point numbers alike on every host |
+//! | `library` | a function library, and the functions that it has registered |
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
 //! | `access`, `arity`, `command_flags` | a command's rights, arguments and other properties |
 //! | `read_context` | the clock and the limits of a read |
@@ -62,6 +63,7 @@ mod digest;
 mod execution;
 pub mod glob;
 mod lease_reports;
+mod library;
 pub(crate) mod machine;
 pub(crate) mod numeral;
 mod overdue;
@@ -91,6 +93,6 @@ mod testing;
 mod tests;
 
 pub use machine::StateMachine;
-pub(crate) use scripting::StopReason;
 pub(crate) use scripting::lua::{limit_script_cache, script_cache_bytes};
+pub(crate) use scripting::{StopReason, library_name};
 pub use {read_context::ReadClock, request::encoding::DecodeError, restore_index::restore_index};

@@ -24,9 +24,10 @@ const LAYERS: [(&str, &[&str]); 35] = [
     ),
     ("raft", &[]),
     ("kv::numeral", &[]),
-    ("kv::scripting::lua", &["kv::numeral", "kv::bytes::Bytes"]),
+    ("kv::library", &["kv::bytes::Bytes"]),
+    ("kv::scripting::lua", &["kv::numeral", "kv::library", "kv::bytes::Bytes"]),
     ("kv::rdb", &[]),
-    ("kv", &["kv::scripting::lua", "kv::numeral", "kv::rdb"]),
+    ("kv", &["kv::scripting::lua", "kv::numeral", "kv::library", "kv::rdb"]),
     (
         "server::gateway",
         &[

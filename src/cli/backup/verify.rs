@@ -18,6 +18,8 @@ pub struct Records<'a> {
     /// `None` at the end.
     verifier: Option<Verifier>,
     decoded: std::vec::IntoIter<Record>,
+    /// At the end, the code of the function libraries.
+    pub libraries: std::vec::IntoIter<Vec<u8>>,
 }
 
 impl<'a> Records<'a> {
@@ -27,7 +29,8 @@ impl<'a> Records<'a> {
 
     fn new(backup: &'a Spool, wants_records: bool) -> Result<Records<'a>, StateFileError> {
         let verifier = Some(Verifier::new(wants_records));
-        Ok(Records { reader: backup.reader()?, verifier, decoded: Default::default() })
+        let (decoded, libraries) = Default::default();
+        Ok(Records { reader: backup.reader()?, verifier, decoded, libraries })
     }
 
     /// Returns `None` at the end. Only then has the backup been verified.
@@ -40,7 +43,9 @@ impl<'a> Records<'a> {
             if let Some(item) = self.reader.next_item()? {
                 self.decoded = verifier.item(item).map_err(invalid)?.into_iter();
             } else if let Some(verifier) = self.verifier.take() {
-                self.check_header(&verifier.finish().map_err(invalid)?)?;
+                let state = verifier.finish().map_err(invalid)?;
+                self.check_header(&state)?;
+                self.libraries = state.libraries.into_iter();
             }
         }
         Ok(self.decoded.next())

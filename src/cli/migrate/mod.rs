@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `import`, `export` | the two commands |
 //! | `passes`, `extra` | compare both sides and correct the target, until nothing differs |
+//! | `libraries` | copies function libraries |
 //! | `claim` | which keys of the target a run may change without being asked to |
 //! | `scope` | which keys take part |
 //! | `contents` | what a key holds, and when two keys are equal |
@@ -28,6 +29,7 @@ pub mod export;
 mod extra;
 mod file;
 pub mod import;
+mod libraries;
 mod passes;
 mod past;
 mod report;

@@ -11,6 +11,7 @@ use clap::Args;
 
 use super::claim::{Claim, Claims};
 use super::contents::{Contents, Found, Key, unix_ms};
+use super::libraries;
 use super::report::{Progress, Remark, Report};
 use super::scope::Scope;
 use super::server::{Change, Target};
@@ -117,6 +118,10 @@ pub fn run(
         let is_done = if is_clean { !needs_confirmation } else { policy.dry_run };
         if is_done || number == PASSES_MAX {
             caveats.has_changed |= needs_confirmation;
+            if !scope.has_pattern() {
+                let Migration { target, report, .. } = &mut migration;
+                libraries::copy(source.libraries()?, target, policy, report)?;
+            }
             return migration.finish(caveats);
         }
         (number, follows_clean_pass) = (number + 1, is_clean);

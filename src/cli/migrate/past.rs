@@ -9,6 +9,7 @@ use std::path::Path;
 use clap::Args;
 
 use super::contents::{Contents, Found, Key};
+use super::libraries::Libraries;
 use super::passes::Policy;
 use super::scope::Scope;
 use super::source::{BATCH_VALUE_BYTES, Batch, Caveats, Source, Visit, batches};
@@ -104,6 +105,10 @@ impl PastSource {
 }
 
 impl Source for PastSource {
+    fn libraries(&mut self) -> Result<Libraries, Failure> {
+        Ok(Ok(self.state.libraries()))
+    }
+
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
         let (mut verifier, mut pending, mut pending_bytes) = (Verifier::new(true), Vec::new(), 0);
         snapshot::write(&self.state, &mut |item: &[u8]| {

@@ -105,6 +105,8 @@ pub struct Report {
     pub deleted: u64,
     /// The keys of a file or a backup whose deadlines have passed.
     pub expired: u64,
+    /// The function libraries that are equal on both sides.
+    pub libraries: u64,
 }
 
 #[derive(Serialize)]
@@ -167,6 +169,7 @@ impl Report {
         let others = [
             (self.extra.len(), "extra"),
             (self.not_checked.len(), "not checked"),
+            (self.libraries, "libraries copied"),
             (self.deleted, "deleted"),
             (self.expired, "already expired"),
         ];

@@ -1,6 +1,7 @@
 //! What the passes need from a source: its keys in batches, and how far they can be relied on.
 
 use super::contents::{Found, Key};
+use super::libraries::Libraries;
 use super::report::Remark;
 use super::scope::Scope;
 use crate::cli::exit::Failure;
@@ -12,6 +13,9 @@ const BATCH_KEY_BYTES: usize = 32 * 1024;
 pub trait Source {
     /// Visits every key within the scope once.
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure>;
+
+    /// The function libraries, after a scan.
+    fn libraries(&mut self) -> Result<Libraries, Failure>;
 
     /// For each of these keys, which the last scan did not find, whether it exists now. Only a
     /// running server can gain keys.
@@ -44,7 +48,7 @@ pub struct Batch<'a> {
 pub struct Caveats {
     /// What could not be checked. A key may be missing from the scan although it should exist.
     pub doubts: Vec<Remark>,
-    /// What is known to exist and was left out, such as a database or a function library.
+    /// What is known to exist and was left out, such as a database or the data of a module.
     pub unread: Vec<Remark>,
     /// The source was written to during the scan.
     pub has_changed: bool,

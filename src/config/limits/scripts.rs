@@ -53,3 +53,14 @@ pub(crate) const LUA_RESULT_DEPTH_MAX: usize = 64;
 /// Maximum nesting for `cjson` and for `cmsgpack.unpack`: the default of `cjson` in Redis. A script
 /// can only lower it.
 pub(crate) const LUA_DOCUMENT_DEPTH_MAX: usize = 1_000;
+
+// Function libraries. The text of each is limited like that of a script.
+
+/// Maximum size of all libraries: their texts, and about 200 bytes for each function. The default
+/// budget of an entry is enough for FUNCTION RESTORE to compile as much.
+pub(crate) const LIBRARIES_BYTES_MAX: usize = 4 << 20;
+
+/// The steps and the allocations that the top level of a library may take. They do not follow the
+/// entry's budget, because a server loads the library again whenever its cache lacks it.
+pub(crate) const LIBRARY_LOAD_STEPS_MAX: u64 = 2_000_000;
+pub(crate) const LIBRARY_LOAD_BYTES_MAX: usize = 8 << 20;

@@ -1,7 +1,8 @@
 //! The payload of DUMP and RESTORE: one value, then the version in two bytes and a CRC-64.
+//! The payload of FUNCTION DUMP has function libraries in place of the value.
 
 use super::decode::{self, Allowance, Input};
-use super::format::{CRC, Dialect, kind, opcode};
+use super::format::{CRC, Dialect, VERSION_10, kind, opcode};
 use super::{Error, Value, encode, ensure};
 
 /// The value must be valid.
@@ -9,6 +10,20 @@ pub fn encode_dump(value: &Value) -> Vec<u8> {
     let (kind, version) = encode::kind_and_version(value);
     let mut payload = vec![kind];
     encode::value(&mut payload, value);
+    seal(payload, version)
+}
+
+/// Takes the code of each library.
+pub fn encode_libraries<'a>(libraries: impl Iterator<Item = &'a [u8]>) -> Vec<u8> {
+    let mut payload = Vec::new();
+    for code in libraries {
+        payload.push(opcode::FUNCTION);
+        encode::string(&mut payload, code);
+    }
+    seal(payload, VERSION_10)
+}
+
+fn seal(mut payload: Vec<u8>, version: u16) -> Vec<u8> {
     payload.reserve_exact(10);
     payload.extend(version.to_le_bytes());
     payload.extend(CRC.checksum(&payload).to_le_bytes());
@@ -28,8 +43,8 @@ pub fn expanded_bytes_max(payload: &[u8]) -> u64 {
     }
 }
 
-/// Afterwards `allowance` tells how much was allocated, even if the payload is refused.
-pub fn decode_dump(payload: &[u8], allowance: &mut Allowance) -> Result<Value, Error> {
+/// Checks the version and the checksum, and returns what precedes them.
+fn unseal(payload: &[u8]) -> Result<(&[u8], Dialect), Error> {
     let (covered, checksum) = payload.split_last_chunk().ok_or(Error::Checksum)?;
     let (body, version) = covered.split_last_chunk().ok_or(Error::Checksum)?;
     let version = u32::from(u16::from_le_bytes(*version));
@@ -37,6 +52,27 @@ pub fn decode_dump(payload: &[u8], allowance: &mut Allowance) -> Result<Value, E
     if CRC.checksum(covered) != u64::from_le_bytes(*checksum) {
         return Err(Error::Checksum);
     }
+    Ok((body, dialect))
+}
+
+/// Returns the code of each library. `allowance` is used as in [`decode_dump`].
+pub fn decode_libraries(payload: &[u8], allowance: &mut Allowance) -> Result<Vec<Vec<u8>>, Error> {
+    let (body, _) = unseal(payload)?;
+    let mut input = Input::of_payload(body, *allowance);
+    let libraries = std::iter::from_fn(|| {
+        (input.offset() < body.len() as u64).then(|| match input.byte()? {
+            opcode::FUNCTION => input.string(),
+            other => Err(Error::UnknownType(other)),
+        })
+    });
+    let libraries = libraries.collect();
+    *allowance = input.allowance;
+    libraries
+}
+
+/// Afterwards `allowance` tells how much was allocated, even if the payload is refused.
+pub fn decode_dump(payload: &[u8], allowance: &mut Allowance) -> Result<Value, Error> {
+    let (body, dialect) = unseal(payload)?;
     let mut input = Input::of_payload(body, *allowance);
     let decoded = match input.byte()? {
         opcode::KEY_METADATA if dialect == Dialect::Redis => {

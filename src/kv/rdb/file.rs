@@ -27,6 +27,8 @@ pub fn is_rdb(start: &[u8]) -> bool {
 pub enum Item {
     /// A key, which may have expired.
     Record(Record),
+    /// The code of a function library.
+    Library(Vec<u8>),
     /// A fact about the file or its writer, such as `redis-ver`.
     Aux { name: Vec<u8>, value: Vec<u8> },
     /// Something that a [`Record`] cannot hold. `what` names it for the user.
@@ -119,7 +121,7 @@ impl<R: Read> Reader<R> {
             opcode::AUX => {
                 return Ok(Some(Item::Aux { name: input.string()?, value: input.string()? }));
             }
-            opcode::FUNCTION => return unsupported(decode::skip_function(input)?),
+            opcode::FUNCTION => return Ok(Some(Item::Library(input.string()?))),
             opcode::MODULE_AUX => {
                 let name = decode::skip_module(input)?;
                 return unsupported(format!("the global data of module type {name}"));
@@ -220,6 +222,13 @@ impl<W: Write + Seek> Writer<W> {
         bytes.push(kind);
         encode::string(&mut bytes, &record.key);
         encode::value(&mut bytes, &record.value);
+        self.put(&bytes)
+    }
+
+    pub fn write_library(&mut self, code: &[u8]) -> io::Result<()> {
+        self.candidates.retain(|(candidate, _)| *candidate >= VERSION_10);
+        let mut bytes = vec![opcode::FUNCTION];
+        encode::string(&mut bytes, code);
         self.put(&bytes)
     }
 

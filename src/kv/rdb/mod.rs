@@ -30,7 +30,7 @@ mod format;
 mod value;
 
 pub use decode::Allowance;
-pub use dump::{decode_dump, encode_dump, expanded_bytes_max};
+pub use dump::{decode_dump, decode_libraries, encode_dump, encode_libraries, expanded_bytes_max};
 pub use file::{Item, Reader, Writer, is_rdb};
 pub use value::{Consumer, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};
 

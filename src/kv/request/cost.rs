@@ -5,8 +5,8 @@
 use std::ops::{Add, AddAssign, SubAssign};
 
 use super::{
-    Action, Call, Command, Condition, Expiry, Proposal, Query, ScriptAction, ScriptSource,
-    SetReply, Statement, WorkKind,
+    Action, Call, Command, Condition, Expiry, FunctionAction, Proposal, Query, ScriptAction,
+    ScriptSource, SetReply, Statement, WorkKind,
 };
 use crate::config::limits::{
     ENTRY_CREATED_BYTES_MAX, SCAN_KEYS_MAX, SMALL_SCRIPT_ARGUMENT_BYTES_MAX, V1_KEY_BYTES_MAX,
@@ -291,6 +291,12 @@ impl Action {
         match self {
             Action::Command(_) | Action::Query(_) => ClusterVersion::V1,
             Action::Call(call) => call.spec().since,
+            Action::Script(ScriptAction::Function(_)) => since::FUNCTIONS,
+            Action::Script(ScriptAction::Run(call))
+                if matches!(call.source, ScriptSource::Function(_)) =>
+            {
+                since::FUNCTIONS
+            }
             Action::Script(_) => since::SCRIPTS,
         }
     }
@@ -340,6 +346,9 @@ impl Action {
             Action::Command(command) => matches!(command, Command::Rename { .. }),
             Action::Query(_) => false,
             Action::Call(call) => call.drains(),
+            Action::Script(ScriptAction::Function(it)) => {
+                matches!(**it, FunctionAction::Load { .. })
+            }
             Action::Script(action) => matches!(action, ScriptAction::Load { .. }),
         }
     }
@@ -358,6 +367,9 @@ impl Action {
             Action::Script(ScriptAction::Run(call)) => {
                 let words = call.keys.iter().chain(&call.arguments);
                 words.map(|word| word.len()).sum::<usize>() > SMALL_SCRIPT_ARGUMENT_BYTES_MAX
+            }
+            Action::Script(ScriptAction::Function(it)) => {
+                matches!(**it, FunctionAction::Load { .. } | FunctionAction::Restore { .. })
             }
             Action::Script(_) => false,
         }
@@ -509,12 +521,16 @@ impl ScriptAction {
         2 * OVERHEAD_BYTES
             + match self {
                 ScriptAction::Run(call) => {
-                    let text = if let ScriptSource::Text(it) = &call.source { it.len() } else { 0 };
+                    let text = match &call.source {
+                        ScriptSource::Text(it) | ScriptSource::Function(it) => it.len(),
+                        ScriptSource::Table | ScriptSource::Omitted => 0,
+                    };
                     text + list_bytes(&call.keys) + list_bytes(&call.arguments)
                 }
                 ScriptAction::Load { text, .. } => text.len(),
                 ScriptAction::Exists { names } => list_bytes(names),
                 ScriptAction::Flush => 0,
+                ScriptAction::Function(action) => action.parts().1.map_or(0, |it| it.len()),
             }
     }
 }

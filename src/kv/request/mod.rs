@@ -39,7 +39,9 @@ pub use cost::Cost;
 pub(crate) use cost::{Complexity, Growth, MEMORY_KEY_BYTES};
 pub use query::{DeadlineFormat, KeySubset, Query};
 pub use range::RangeLimit;
-pub use script::{ScriptAction, ScriptCall, ScriptDigest, ScriptSource};
+pub use script::{
+    FunctionAction, RestorePolicy, ScriptAction, ScriptCall, ScriptDigest, ScriptSource,
+};
 pub(crate) use script::{ScriptLimits, digest_from_hex, digest_to_hex};
 pub(crate) use work_kind::WorkKind;
 

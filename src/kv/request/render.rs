@@ -6,8 +6,8 @@ mod users;
 use std::fmt;
 
 use super::{
-    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Proposal, Query,
-    RangeLimit, ScriptAction, ScriptSource, SetReply, Statement, digest_to_hex,
+    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, FunctionAction,
+    Proposal, Query, RangeLimit, ScriptAction, ScriptSource, SetReply, Statement, digest_to_hex,
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
@@ -70,7 +70,9 @@ impl fmt::Display for ScriptAction {
             ScriptAction::Run(call) => {
                 write!(formatter, "{} ", call.name())?;
                 match &call.source {
-                    ScriptSource::Text(text) => shown(text).fmt(formatter)?,
+                    ScriptSource::Text(text) | ScriptSource::Function(text) => {
+                        shown(text).fmt(formatter)?
+                    }
                     _ => formatter.write_str(&digest_to_hex(&call.digest))?,
                 }
                 show(
@@ -82,6 +84,16 @@ impl fmt::Display for ScriptAction {
             ScriptAction::Load { text, .. } => write!(formatter, "SCRIPT LOAD {}", shown(text)),
             ScriptAction::Exists { names } => show(formatter, "SCRIPT EXISTS", names),
             ScriptAction::Flush => formatter.write_str("SCRIPT FLUSH"),
+            ScriptAction::Function(action) => {
+                let (words, argument) = action.parts();
+                show(formatter, &format!("FUNCTION {words}"), argument)?;
+                match **action {
+                    FunctionAction::Restore { policy, .. } => {
+                        write!(formatter, " {}", policy.name())
+                    }
+                    _ => Ok(()),
+                }
+            }
         }
     }
 }

@@ -1,4 +1,4 @@
-//! EVAL and SCRIPT, as they are in the log. `kv/scripting` executes them.
+//! EVAL, FCALL, SCRIPT and FUNCTION, as they are in the log. `kv/scripting` executes them.
 //!
 //! Postcard encodes variants and fields by position. Add new variants at the end.
 
@@ -15,7 +15,7 @@ pub type ScriptDigest = [u8; 20];
 /// A command on scripts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ScriptAction {
-    /// EVAL, EVALSHA, or the read-only form of either
+    /// EVAL, EVALSHA, FCALL, or their read-only forms
     Run(Box<ScriptCall>),
     /// SCRIPT LOAD
     Load {
@@ -31,6 +31,55 @@ pub enum ScriptAction {
     },
     /// SCRIPT FLUSH
     Flush,
+    /// FUNCTION
+    Function(Box<FunctionAction>),
+}
+
+/// A subcommand of FUNCTION.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum FunctionAction {
+    Load { text: Bytes, replaces: bool },
+    Delete { name: Bytes },
+    List { pattern: Option<Bytes>, with_code: bool },
+    Flush,
+    Stats,
+    Dump,
+    Restore { payload: Bytes, policy: RestorePolicy },
+}
+
+/// What FUNCTION RESTORE does to the libraries that exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum RestorePolicy {
+    Append,
+    Replace,
+    Flush,
+}
+
+impl RestorePolicy {
+    pub(crate) const ALL: [RestorePolicy; 3] = [Self::Append, Self::Replace, Self::Flush];
+
+    pub(crate) fn name(self) -> &'static str {
+        ["APPEND", "REPLACE", "FLUSH"][self as usize]
+    }
+}
+
+impl FunctionAction {
+    /// The subcommand with its options, and the argument that is not a keyword.
+    pub(crate) fn parts(&self) -> (&'static str, Option<&Bytes>) {
+        match self {
+            Self::Load { text, replaces: false } => ("LOAD", Some(text)),
+            Self::Load { text, replaces: true } => ("LOAD REPLACE", Some(text)),
+            Self::Delete { name } => ("DELETE", Some(name)),
+            Self::List { pattern: None, with_code: false } => ("LIST", None),
+            Self::List { pattern: None, with_code: true } => ("LIST WITHCODE", None),
+            Self::List { pattern, with_code: false } => ("LIST LIBRARYNAME", pattern.as_ref()),
+            Self::List { pattern, .. } => ("LIST WITHCODE LIBRARYNAME", pattern.as_ref()),
+            Self::Flush => ("FLUSH", None),
+            Self::Stats => ("STATS", None),
+            Self::Dump => ("DUMP", None),
+            Self::Restore { payload, .. } => ("RESTORE", Some(payload)),
+        }
+    }
 }
 
 /// One call of a script.
@@ -54,6 +103,8 @@ pub enum ScriptSource {
     /// EVAL of a script that the accepting server has found in the table. It may have been removed
     /// from there since.
     Omitted,
+    /// FCALL: in the library that has a function of this name. The digest is not used.
+    Function(Bytes),
 }
 
 /// The settings of the accepting server, so that every server applies the same ones.
@@ -95,11 +146,19 @@ impl ScriptCall {
         ScriptCall { digest, source, keys, arguments, is_read_only: false, limits }
     }
 
+    /// The same for FCALL.
+    pub fn of_function(name: Bytes, keys: Vec<Bytes>, arguments: Vec<Bytes>) -> ScriptCall {
+        let call = ScriptCall::of_digest(ScriptDigest::default(), keys, arguments);
+        ScriptCall { source: ScriptSource::Function(name), ..call }
+    }
+
     /// The name of the command that the client sent.
     pub(crate) fn name(&self) -> &'static str {
         match (&self.source, self.is_read_only) {
             (ScriptSource::Table, false) => "EVALSHA",
             (ScriptSource::Table, true) => "EVALSHA_RO",
+            (ScriptSource::Function(_), false) => "FCALL",
+            (ScriptSource::Function(_), true) => "FCALL_RO",
             (_, false) => "EVAL",
             (_, true) => "EVAL_RO",
         }

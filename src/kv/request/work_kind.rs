@@ -5,7 +5,7 @@
 
 use std::ops::BitOrAssign;
 
-use super::{Action, Command, ScriptAction};
+use super::{Action, Command, ScriptAction, ScriptSource};
 use crate::kv::digest::{Fnv1a, mix};
 
 /// A hash of the command's name or of the script. A transaction's kind combines those of its
@@ -20,7 +20,10 @@ impl WorkKind {
     pub(super) fn of(action: &Action) -> WorkKind {
         let name: &[u8] = match action {
             Action::Call(call) => call.name().as_bytes(),
-            Action::Script(ScriptAction::Run(call)) => &call.digest,
+            Action::Script(ScriptAction::Run(call)) => match &call.source {
+                ScriptSource::Function(name) => name,
+                _ => &call.digest,
+            },
             Action::Script(_) => b"SCRIPT",
             Action::Command(Command::Copy { .. }) => b"COPY",
             Action::Command(_) | Action::Query(_) => b"a change to a string",

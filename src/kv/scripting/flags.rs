@@ -1,6 +1,7 @@
 //! The optional first line of a script, such as `#!lua flags=no-writes`.
 
 use super::OUT_OF_MEMORY;
+use crate::kv::library::FunctionFlags;
 use crate::kv::request::ScriptCall;
 
 /// What a script declares about itself.
@@ -41,6 +42,12 @@ impl Flags {
             }
         }
         Ok((flags, &text[end..]))
+    }
+
+    /// A function always counts as having declared its flags.
+    pub(super) fn of_function(flags: FunctionFlags) -> Flags {
+        let has = |name| flags.names().any(|it| it == name);
+        Flags { are_declared: true, no_writes: has("no-writes"), allow_oom: has("allow-oom") }
     }
 
     /// The flags in force for this call, unless the script must not start.

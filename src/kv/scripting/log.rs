@@ -3,9 +3,10 @@
 
 use std::hash::{Hash, Hasher};
 
+use crate::kv::commands::excerpt;
 use crate::kv::execution::Exceeded;
 use crate::kv::read_keys::ScriptReads;
-use crate::kv::request::{ScriptDigest, digest_to_hex};
+use crate::kv::request::{ScriptCall, ScriptSource, digest_to_hex};
 use crate::kv::users::Users;
 
 /// Maximum length of a message of `redis.log`. The rest is cut off.
@@ -34,7 +35,7 @@ impl StopReason {
 #[derive(Clone, Debug)]
 pub(crate) struct StoppedScript {
     pub(crate) reason: StopReason,
-    /// In hexadecimal.
+    /// In hexadecimal, or the name of a function.
     pub(crate) digest: String,
     /// Escaped.
     pub(crate) user: String,
@@ -65,7 +66,7 @@ impl ScriptLog {
     pub(super) fn note_stop(
         &mut self,
         exceeded: Exceeded,
-        digest: &ScriptDigest,
+        call: &ScriptCall,
         users: &Users,
         revision: u64,
     ) {
@@ -79,7 +80,11 @@ impl ScriptLog {
         self.stop_counts[reason as usize] += 1;
         if self.stopped.len() < SCRIPT_LOG_LINES_MAX {
             let user = users.name_of_author(revision).escape_ascii().to_string();
-            self.stopped.push(StoppedScript { reason, digest: digest_to_hex(digest), user });
+            let digest = match &call.source {
+                ScriptSource::Function(name) => excerpt(name),
+                _ => digest_to_hex(&call.digest),
+            };
+            self.stopped.push(StoppedScript { reason, digest, user });
         }
     }
 }

@@ -9,7 +9,8 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `mod.rs` | EVAL and SCRIPT |
+//! | `mod.rs` | EVAL, FCALL and SCRIPT |
+//! | `functions.rs` | FUNCTION |
 //! | `host.rs` | the commands of a running script |
 //! | `commands.rs` | the kinds, keys and errors of those commands |
 //! | `info.rs` | what INFO shows to a script |
@@ -23,6 +24,7 @@ mod convert;
 mod cost;
 mod flags;
 mod footprint;
+mod functions;
 mod host;
 mod info;
 mod log;
@@ -34,7 +36,7 @@ mod tests;
 use std::cell::OnceCell;
 
 pub(crate) use self::log::{ScriptLog, StopReason};
-use self::lua::Host;
+use self::lua::{Host, Program};
 use super::bytes::Bytes;
 use super::cluster::{ClusterVersion, since};
 use super::database::Database;
@@ -52,6 +54,7 @@ use crate::config::limits::{
 };
 use flags::Flags;
 use footprint::Footprint;
+pub(crate) use functions::library_name;
 use host::ScriptHost;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
@@ -108,13 +111,9 @@ impl<'a> Scripting<'a> {
         let Action::Script(action) = statement.action else {
             return execution.run(databases, entry, statement);
         };
-        let digest = match &action {
-            ScriptAction::Run(call) => Some(call.digest),
-            _ => None,
-        };
-        let outcome = self.run_action(execution, databases, entry, statement.database, action);
-        if let (Some(digest), Err(exceeded)) = (digest, &outcome) {
-            self.log.note_stop(*exceeded, &digest, self.users, self.revision);
+        let outcome = self.run_action(execution, databases, entry, statement.database, &action);
+        if let (ScriptAction::Run(call), Err(exceeded)) = (&action, &outcome) {
+            self.log.note_stop(*exceeded, call, self.users, self.revision);
         }
         outcome
     }
@@ -125,10 +124,10 @@ impl<'a> Scripting<'a> {
         databases: &mut Databases,
         entry: &mut EntryContext<'_>,
         database: Database,
-        action: ScriptAction,
+        action: &ScriptAction,
     ) -> Result<Reply, Exceeded> {
         let now_ms = databases.first().clock_ms();
-        let may_add = match &action {
+        let may_add = match action {
             ScriptAction::Run(call) if entry.version >= since::STORE_RESERVE => {
                 databases.may_keep_text(call)
             }
@@ -136,14 +135,36 @@ impl<'a> Scripting<'a> {
         };
         let scripts = &mut databases.scripts;
         match action {
+            ScriptAction::Run(call) if let ScriptSource::Function(name) = &call.source => {
+                let Some((library, position)) = databases.functions.find(name) else {
+                    return Ok(Reply::error("ERR Function not found"));
+                };
+                let flags = match Flags::of_function(library.functions[position].flags).admit(call)
+                {
+                    Ok(flags) => flags,
+                    Err(error) => return Ok(convert::error(error)),
+                };
+                // The interpreter may have to compile the library again.
+                execution.budget().check_memory(lua::compile_bytes(library.text.len(), 0))?;
+                let program = Program::Function { library: &library, position };
+                self.call(execution, databases, entry, database, call, (program, flags))
+            }
             ScriptAction::Run(call) => {
-                match self.find_or_add(execution, scripts, &call, may_add, now_ms)? {
-                    Ok(text) => self.call(execution, databases, entry, database, &call, &text),
+                match self.find_or_add(execution, scripts, call, may_add, now_ms)? {
+                    Ok(text) => {
+                        self.call_script(execution, databases, entry, database, call, &text)
+                    }
                     Err(error) => Ok(error),
                 }
             }
+            ScriptAction::Function(_) if entry.version < since::FUNCTIONS => {
+                Ok(Reply::error("ERR this command needs cluster version 9"))
+            }
+            ScriptAction::Function(action) => {
+                self.run_function_action(execution, &mut databases.functions, action)
+            }
             ScriptAction::Load { digest, text } => {
-                self.load(execution, scripts, digest, text, now_ms)
+                self.load(execution, scripts, *digest, text.clone(), now_ms)
             }
             ScriptAction::Exists { names } => {
                 let exists =
@@ -217,13 +238,17 @@ impl<'a> Scripting<'a> {
             );
             return Ok(Some(Reply::error(&error)));
         }
-        execution.budget().check_memory(lua::compile_bytes(text.len(), 0))?;
-        let steps = lua::compile_steps(text);
-        execution.budget().check_memory(lua::compile_bytes(text.len(), steps))?;
-        self.charge(execution, steps)?;
+        self.charge_compilation(execution, text)?;
         let checked =
             Flags::split(text).and_then(|(_, body)| lua::check(digest, body, self.conversions));
         Ok(checked.err().map(convert::error))
+    }
+
+    fn charge_compilation(&mut self, execution: &Execution, text: &[u8]) -> Result<(), Exceeded> {
+        execution.budget().check_memory(lua::compile_bytes(text.len(), 0))?;
+        let steps = lua::compile_steps(text);
+        execution.budget().check_memory(lua::compile_bytes(text.len(), steps))?;
+        self.charge(execution, steps)
     }
 
     /// Charges for reading a script's text.
@@ -236,7 +261,7 @@ impl<'a> Scripting<'a> {
         Ok(())
     }
 
-    fn call(
+    fn call_script(
         &mut self,
         execution: &mut Execution,
         databases: &mut Databases,
@@ -253,16 +278,28 @@ impl<'a> Scripting<'a> {
         self.charge(execution, (text.len() - body.len()) as u64)?;
         // The interpreter may have to compile the script again.
         execution.budget().check_memory(lua::compile_bytes(text.len(), 0))?;
+        let program = Program::Script { digest: &call.digest, text: body };
+        self.call(execution, databases, entry, database, call, (program, flags))
+    }
+
+    fn call(
+        &mut self,
+        execution: &mut Execution,
+        databases: &mut Databases,
+        entry: &mut EntryContext<'_>,
+        database: Database,
+        call: &ScriptCall,
+        (program, flags): (Program<'_>, Flags),
+    ) -> Result<Reply, Exceeded> {
         let shares_budget = execution.budget().has_prices();
         if shares_budget {
             self.steps_left = cost::steps_left(execution.budget());
         }
         let [keys, arguments] = [&call.keys, &call.arguments]
             .map(|words| words.iter().map(|word| &**word).collect::<Vec<_>>());
-        let (digest, seed) = (&call.digest, execution.next_seed());
+        let seed = execution.next_seed();
         let invocation = lua::Invocation {
-            digest,
-            text: body,
+            program,
             keys: &keys,
             arguments: &arguments,
             seed,

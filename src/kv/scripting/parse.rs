@@ -1,6 +1,7 @@
 //! Turns the words of a script's command into an action, with the rows that clients use.
 
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::since;
 use crate::kv::commands::{self, Arguments, ParseLimits, Spec, TABLE, is};
 use crate::kv::reply::InvalidRequest;
 use crate::kv::request::{Action, Call};
@@ -58,6 +59,11 @@ pub(in crate::kv) fn parse(
             memory_usage(usage, rest, limits)
         }
         _ if SERVER_COMMANDS_OF_VERSION_6.split(' ').any(|it| is(name, it)) => {
+            Err(ParseError::NotInScripts)
+        }
+        _ if limits.cluster_version >= since::FUNCTIONS
+            && (is(name, "FCALL") || is(name, "FCALL_RO")) =>
+        {
             Err(ParseError::NotInScripts)
         }
         _ => Err(ParseError::Unknown),

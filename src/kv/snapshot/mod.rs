@@ -25,7 +25,8 @@
 //! 4. A `Tombstone` per tombstone, in key order; a `HeldPop` per held pop, in the order of their
 //!    ids, each followed by its `HeldElement`s; and `Swapped` if SWAPDB has involved the database.
 //!    For each further database that has been used, `Database` follows, and 3 and 4 again.
-//!    Then a `Script` per stored script follows, in the order of the digests.
+//!    Then a `Script` per stored script follows, in the order of the digests, and from version 9
+//!    on a `Library` per function library, in name order.
 //! 5. A `Server` per session, in server order, each followed by its `Range`s, ascending.
 //! 6. A `Client` per ONCE client, in name order, each followed by its cached `Reply`s, oldest
 //!    first. From cluster version 6 on, an `EvictedClient` follows for each that is remembered,

@@ -7,6 +7,7 @@ use super::reply::ReplyRecord;
 use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets, MemberLimits};
 use crate::kv::collections::{Element, Form, StreamPart};
 use crate::kv::database::Database;
+use crate::kv::library::Library;
 use crate::kv::roster;
 use crate::kv::store::leases::LeasePart;
 use crate::kv::store::{
@@ -135,6 +136,7 @@ pub(in crate::kv) enum Record<'a> {
     Limits(MemberLimits),
     Leases(LeasePart),
     PeerSecret(PeerSecret),
+    Library(Library),
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

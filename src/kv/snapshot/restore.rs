@@ -9,7 +9,7 @@ use crate::kv::cluster::{ClusterState, since};
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
 use crate::kv::store::{
-    Channels, LoadedValue, Loader, Notifications, Reserve, ScriptTable, StoredScript,
+    Channels, FunctionTable, LoadedValue, Loader, Notifications, Reserve, ScriptTable, StoredScript,
 };
 use crate::kv::users::Users;
 use crate::kv::validate::{Validation, ensure};
@@ -65,6 +65,7 @@ pub struct Restore {
     clock_ms: u64,
     pub(super) keys: Keys,
     scripts: ScriptTable,
+    functions: FunctionTable,
     sessions: Sessions,
     once: OnceTable,
     reply: ReplyBuilder,
@@ -93,6 +94,7 @@ enum Stage {
     HeldPops,
     Swapped,
     Scripts,
+    Libraries,
     Sessions,
     Clients,
     EvictedClients,
@@ -147,6 +149,7 @@ impl Restore {
         self.once.recompute_sums();
         let mut databases = self.keys.finish().map_err(damaged)?;
         databases.scripts = self.scripts;
+        databases.functions = self.functions;
         databases.notifications = self.notifications;
         databases.script_time_us = self.script_time_us;
         databases.channels = self.channels;
@@ -321,6 +324,11 @@ impl Restore {
                 self.advance(Stage::Scripts)?;
                 ensure(since_ms <= self.clock_ms, "a script's last use is in the future")?;
                 self.scripts.load(digest, StoredScript { text: text.into(), status, since_ms })
+            }
+            Record::Library(library) => {
+                self.advance(Stage::Libraries)?;
+                ensure(self.cluster.version() >= since::FUNCTIONS, "a record is too new")?;
+                self.functions.load(library)
             }
             Record::Server { server, incarnation, low_water_mark } => {
                 self.advance(Stage::Sessions)?;

@@ -10,12 +10,13 @@ use crate::kv::rdb::Record;
 
 pub(crate) struct Verifier(Restore);
 
-/// What a file's header also says about a state.
+/// What a file's header also says about a state, and the code of its function libraries.
 pub(crate) struct Verified {
     pub(crate) applied_index: u64,
     pub(crate) clock_ms: u64,
     pub(crate) state_hash: u64,
     pub(crate) keys: u64,
+    pub(crate) libraries: Vec<Vec<u8>>,
 }
 
 impl Verifier {
@@ -41,6 +42,7 @@ impl Verifier {
         let keys = self.0.keys.passed;
         let state = self.0.finish()?;
         let (applied_index, clock_ms) = (state.applied_index(), state.clock_ms());
-        Ok(Verified { applied_index, clock_ms, state_hash: state.state_hash(), keys })
+        let (state_hash, libraries) = (state.state_hash(), state.libraries());
+        Ok(Verified { applied_index, clock_ms, state_hash, keys, libraries })
     }
 }

@@ -76,6 +76,7 @@ pub fn write<E>(
         let (text, status, since_ms) = (ByteSlice(text), *status, *since_ms);
         put(&Record::Script { digest, text, status, since_ms })?;
     }
+    machine.databases.functions.iter().try_for_each(|it| put(&Record::Library(it.clone())))?;
     put_clients(machine, &mut put)?;
     subscription_records(machine).try_for_each(|record| put(&record))?;
     let (kept, found) = (machine.state_hash(), machine.hash_with(&sums));

@@ -8,7 +8,9 @@ use std::{iter, mem};
 
 use super::leases::Leases;
 use super::table::DefragmentCursor;
-use super::{Channels, EntryContext, Notifications, Reserve, ScriptTable, Store, Tally};
+use super::{
+    Channels, EntryContext, FunctionTable, Notifications, Reserve, ScriptTable, Store, Tally,
+};
 use crate::config::limits::{DATABASES, SWAP_LISTED_KEYS_MAX};
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::database::Database;
@@ -32,6 +34,7 @@ pub(in crate::kv) struct Databases {
     /// How many expired keys the last entry has removed at its start.
     last_expired: Tally,
     pub(in crate::kv) scripts: ScriptTable,
+    pub(in crate::kv) functions: FunctionTable,
     pub(in crate::kv) channels: Channels,
     pub(in crate::kv) reserve: Reserve,
     pub(in crate::kv) leases: Leases,
@@ -59,6 +62,7 @@ impl From<Store> for Databases {
             reads: Tally::default(),
             last_expired: Tally::default(),
             scripts: ScriptTable::default(),
+            functions: FunctionTable::default(),
             channels: Channels::default(),
             reserve: Reserve::default(),
             leases: Leases::default(),
@@ -101,9 +105,9 @@ impl Databases {
         self.iter().map(|(_, store)| store.memory_bytes()).sum::<u64>() + self.shared_bytes()
     }
 
-    /// The memory of the scripts, the subscriptions and the leases. It is the same on all servers.
+    /// The memory of scripts, libraries, subscriptions and leases. It is the same on all servers.
     fn shared_bytes(&self) -> u64 {
-        let mut bytes = 0;
+        let mut bytes = self.functions.memory_bytes();
         if !self.scripts.by_digest.is_empty() {
             bytes += self.scripts.memory_bytes();
         }
@@ -277,7 +281,9 @@ impl Databases {
         let values =
             [self.notifications.bits().into(), self.script_time_us, used_bytes, store_bytes];
         let used = values.into_iter().filter(|value| *value != 0);
-        used.chain(self.lease_hash()).fold(self.stores_hash(), with)
+        used.chain(self.lease_hash())
+            .chain(self.functions.state_hash())
+            .fold(self.stores_hash(), with)
     }
 
     /// While only database 0 has been used, this is the hash of its store.
@@ -299,6 +305,7 @@ impl Databases {
         self.channels.recompute_sums();
         iter::zip(&mut self.used, pairs).for_each(|((_, store), sum)| store.recompute_sums(*sum));
         self.scripts.recompute_sum();
+        self.functions.recompute_sum();
         self.recompute_lease_sums();
     }
 

@@ -9,7 +9,7 @@ use crate::kv::commands::is;
 
 const COMMANDS: &str = "\
     bgrewriteaof debug \
-    failover fcall fcall_ro geoadd geodist geohash geopos georadius \
+    failover geoadd geodist geohash geopos georadius \
     georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore hexpire \
     hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl \
     migrate pfdebug pfselftest psync \
@@ -24,7 +24,6 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
         replicate reset saveconfig set-config-epoch setslot slaves"),
     ("command", "getkeysandflags"),
     ("config", "rewrite"),
-    ("function", "delete dump kill load restore stats"),
     ("module", "load loadex unload"),
     ("script", "debug"),
 ];
@@ -64,11 +63,7 @@ pub fn contains(name: &[u8]) -> bool {
 
 /// The feature that a command belongs to, if that is left out on purpose.
 pub fn left_out_feature(command: &[u8]) -> Option<&'static str> {
-    let features = [
-        ("geo", "geospatial indexes"),
-        ("fcall", "functions"),
-        ("h", "expiry times of hash fields"),
-    ];
+    let features = [("geo", "geospatial indexes"), ("h", "expiry times of hash fields")];
     let has_prefix = |prefix: &str| command.get(..prefix.len()).is_some_and(|it| is(it, prefix));
     let (_, feature) = features.into_iter().find(|(prefix, _)| has_prefix(prefix))?;
     (contains(command) && !command.contains(&b'|')).then_some(feature)

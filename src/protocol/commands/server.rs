@@ -1,15 +1,14 @@
 //! FEED, and the commands that show or change the state of one server.
 
 use super::parse::{parse_arguments, request, take_command};
-use super::{Context, Invocation, Parsed, Server, SessionCommand, help, settings, unknown};
+use super::{Context, Invocation, Parsed, Server, SessionCommand, help, settings};
 use crate::config::limits::{LOG_ENTRIES_SHOWN_MAX, WAIT_INDEX_MS_MAX};
 use crate::kv::bytes::parse_integer;
 use crate::kv::commands::{Arguments, CommandRow, Flag, Secrets, commands, is};
 use crate::kv::request::{Action, Query};
 use crate::protocol::types::request::{FeedRequest, FeedStart};
 use crate::protocol::types::{
-    AclCommand, AdminCommand, ClientRequest, Introspection, InvalidRequest, Reply, Route,
-    ServerCommand, excerpt,
+    AclCommand, AdminCommand, ClientRequest, Introspection, InvalidRequest, Route, ServerCommand,
 };
 
 pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
@@ -81,18 +80,6 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
         [Slow Connection] [Keyless] + Waits,
         "like WAIT, but also returns 1 if the writes are on this server's disk",
         help: WAIT_HELP;
-    "FUNCTION" "FLUSH|LIST|HELP [option ...]", at_least(1), Server(function),
-        [Slow] [Keyless],
-        "answers as a server without functions; none can be loaded",
-        "FLUSH" between(0, 1) [Write Slow Scripting],
-        "LIST" at_least(0) [Slow Scripting],
-        "HELP" at_least(0) [Slow Scripting],
-        unknown_subcommand: Some(|_, word, users| unknown::of_feature("functions", word, users)),
-        help: &[
-            "FUNCTION LIST   returns an empty list",
-            "FUNCTION FLUSH  has no effect",
-            "Functions are left out of this server, and so are the other subcommands and FCALL.",
-        ];
     "CONFIG" "GET glob|SET name value|RESETSTAT|HELP", at_least(1), Server(config),
         [Slow] [Keyless],
         "shows the settings of this server, or changes those of its slow log",
@@ -223,29 +210,6 @@ fn wait(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
         wait_ms => wait_ms,
     };
     introspect(Introspection::Replicas { replicas, on_disk: local.map(|it| it == 1), wait_ms })
-}
-
-/// FUNCTION FLUSH [ASYNC|SYNC] | LIST [LIBRARYNAME glob] [WITHCODE] | HELP. There are no functions.
-fn function(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
-    let subcommand = arguments.subcommand()?;
-    let reply = if subcommand == "FLUSH" {
-        if arguments.optional().is_some_and(|mode| !is(mode, "ASYNC") && !is(mode, "SYNC")) {
-            return Err(InvalidRequest::other("FUNCTION FLUSH only supports SYNC|ASYNC option"));
-        }
-        Reply::Ok
-    } else if subcommand == "LIST" {
-        while let Some(option) = arguments.optional() {
-            if is(option, "LIBRARYNAME") {
-                arguments.argument_of("LIBRARYNAME")?;
-            } else if !is(option, "WITHCODE") {
-                return Err(InvalidRequest::Other(format!("Unknown argument {}", excerpt(option))));
-            }
-        }
-        Reply::List(Vec::new())
-    } else {
-        help::subcommands(arguments.spec)
-    };
-    Ok(Invocation::Reply(reply))
 }
 
 /// CONFIG GET pattern… | CONFIG SET name value… | CONFIG RESETSTAT

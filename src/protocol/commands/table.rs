@@ -9,6 +9,7 @@ use crate::kv::commands::{self, CommandRow, Flag, Keys, Section, Spec, Subcomman
 
 const FILES: &[&[CommandRow<Server>]] = &[
     scripts::COMMANDS,
+    scripts::functions::COMMANDS,
     transaction::COMMANDS,
     server::COMMANDS,
     inspection::COMMANDS,

@@ -93,6 +93,16 @@ fn database_0_and_older_commands_need_no_new_kind_of_entry() {
 }
 
 #[test]
+fn below_version_9_no_command_on_functions_leaves_the_session() {
+    let mut server = Server::default();
+    for line in ["FCALL f 0", "FCALL_RO f 0", "FUNCTION LOAD x", "FUNCTION STATS", "FUNCTION DUMP"]
+    {
+        let name = line.split(' ').next().expect("a name");
+        expect(&mut server, &[(line, &format!("-ERR this {name} needs cluster version 9"))]);
+    }
+}
+
+#[test]
 fn below_version_6_no_call_and_no_other_database_leaves_the_session() {
     let mut server = Server::default();
     let upgrade = |name: &str| format!("-ERR this {name} needs cluster version 6");
@@ -165,7 +175,7 @@ fn command_and_help_describe_calls() {
 
 #[test]
 fn what_is_left_out_says_so() {
-    for line in ["GEOADD k 1 2 m", "FCALL f 0", "FUNCTION LOAD x", "MODULE LOAD x", "HTTL k"] {
+    for line in ["GEOADD k 1 2 m", "MODULE LOAD x", "HTTL k"] {
         let reply = replies(resp(line));
         assert!(reply.starts_with("-ERR unknown ") && reply.contains("left out"), "{reply}");
     }

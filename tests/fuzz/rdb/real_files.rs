@@ -130,6 +130,8 @@ fn a_payload_holds_what_its_server_has_shown() {
 #[test]
 fn what_cannot_be_stored_is_named() {
     let items = read_all(&Fixture::named("redis-8.8").file, MEMORY_BYTES_MAX).expect("valid");
+    let code = b"#!lua name=mine\nredis.register_function('f', function() end)";
+    assert!(items.contains(&Item::Library(code.into())));
     let what = |item| if let Item::Unsupported { what, .. } = item { Some(what) } else { None };
     let expected = [
         "a hash whose fields expire",
@@ -137,7 +139,6 @@ fn what_cannot_be_stored_is_named() {
         "a stream with ids that XADD IDMP has recorded",
         "a value of module type vectorset",
         "an array",
-        "the function library mine",
     ];
     assert_eq!(Vec::from_iter(BTreeSet::from_iter(items.into_iter().filter_map(what))), expected);
 }

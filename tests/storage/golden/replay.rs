@@ -56,6 +56,8 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                 Some(("draining", words)) => draining(words),
                 Some(("holding", words)) => holding(words),
                 Some(("eval", json)) => encoding::encode(&eval(json), revision),
+                Some(("function", json)) => encoding::encode(&function(json), revision),
+                Some(("fcall", json)) => encoding::encode(&fcall(json), revision),
                 _ => encoding::encode(&writes::parse_version_1(json), revision),
             };
             encoding::tag(&mut command, request, low_water_mark);
@@ -150,8 +152,20 @@ fn annotated(annotation: impl serde::Serialize, line: &str) -> byteview::ByteVie
 
 fn eval(json: &str) -> Proposal {
     let (text, keys, arguments) = serde_json::from_str(json).expect(json);
-    let call = ScriptAction::Run(Box::new(ScriptCall::of_text(text, keys, arguments)));
-    Proposal::Single(Statement { database: Database::FIRST, action: Action::Script(call) })
+    script(ScriptAction::Run(Box::new(ScriptCall::of_text(text, keys, arguments))))
+}
+
+fn fcall(json: &str) -> Proposal {
+    let (name, keys, arguments) = serde_json::from_str(json).expect(json);
+    script(ScriptAction::Run(Box::new(ScriptCall::of_function(name, keys, arguments))))
+}
+
+fn function(json: &str) -> Proposal {
+    script(ScriptAction::Function(serde_json::from_str(json).expect(json)))
+}
+
+fn script(action: ScriptAction) -> Proposal {
+    Proposal::Single(Statement { database: Database::FIRST, action: Action::Script(action) })
 }
 
 fn items(machine: &StateMachine) -> Vec<Vec<u8>> {
@@ -193,6 +207,7 @@ fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
         "v8",
         "v8_leases",
         "v9",
+        "v9_functions",
     ];
     assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
     for name in names {

@@ -6,8 +6,8 @@ use std::fmt::Debug;
 use raft_server::internals::kv::cluster::{ClusterState, Control};
 use raft_server::internals::kv::request::encoding::{self, EntryBody, Header};
 use raft_server::internals::kv::request::{
-    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, Query,
-    RequestId, ScriptAction, ScriptSource, SetReply,
+    Action, Command, Condition, Deadline, DeadlineFormat, ExpireCondition, Expiry, FunctionAction,
+    Query, RequestId, RestorePolicy, ScriptAction, ScriptSource, SetReply,
 };
 use raft_server::internals::kv::roster::{RosterChange, State};
 use raft_server::internals::kv::users::{Commands, Rule, User, UserChange};
@@ -68,6 +68,8 @@ fn values_keep_their_bytes() {
             "Query" => check::<Query>,
             "Operation" | "Action" => check::<Action>,
             "ScriptAction" => check::<ScriptAction>,
+            "FunctionAction" => check::<FunctionAction>,
+            "RestorePolicy" => check::<RestorePolicy>,
             "ScriptSource" => check::<ScriptSource>,
             "Control" => check::<Control>,
             "ClusterState" => check::<ClusterState>,

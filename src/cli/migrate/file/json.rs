@@ -31,6 +31,13 @@ struct Line<V> {
     value: V,
 }
 
+/// A line that is not a key.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LibraryLine {
+    library: Bytes,
+}
+
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct JsonStream {
@@ -94,9 +101,24 @@ pub fn write(record: Record, output: &mut impl Write) -> io::Result<()> {
     }
 }
 
+pub fn write_library(code: Vec<u8>, output: &mut impl Write) -> io::Result<()> {
+    serde_json::to_writer(&mut *output, &LibraryLine { library: Bytes(code) })?;
+    output.write_all(b"\n")
+}
+
 /// The type may follow the value, so the line is parsed once for each.
 pub fn parse(text: &[u8]) -> Result<Item, String> {
-    let Line { database, key: Bytes(key), kind, expires_at_ms, value: IgnoredAny } = line(text)?;
+    let Line { database, key: Bytes(key), kind, expires_at_ms, value: IgnoredAny } =
+        match line(text) {
+            Ok(line) => line,
+            Err(_)
+                if text.starts_with(b"{")
+                    && let Ok(LibraryLine { library }) = serde_json::from_slice(text) =>
+            {
+                return Ok(Item::Library(library.0));
+            }
+            Err(error) => return Err(error),
+        };
     let strings = || Ok::<_, String>(map(line::<Vec<Bytes>>(text)?.value, |it| it.0));
     let mut value = match kind.as_str() {
         "string" => Value::String(line::<Bytes>(text)?.value.0),

@@ -38,10 +38,13 @@ pub enum Format {
     Json,
 }
 
-/// The keys of a backup. It is verified when the last has been read.
-fn records(backup: &Spool) -> Result<impl Iterator<Item = Result<Record, Failure>>, Failure> {
+/// The keys of a backup, and then its libraries. It is verified when the last key has been read.
+fn items(backup: &Spool) -> Result<impl Iterator<Item = Result<Item, Failure>>, Failure> {
     let mut records = Records::of(backup).map_err(failure)?;
-    Ok(std::iter::from_fn(move || records.next_record().map_err(failure).transpose()))
+    Ok(std::iter::from_fn(move || match records.next_record() {
+        Ok(None) => records.libraries.next().map(Item::Library).map(Ok),
+        result => result.map(|it| it.map(Item::Record)).map_err(failure).transpose(),
+    }))
 }
 
 /// Writes the keys within the scope, then reads them back and compares them.
@@ -51,19 +54,26 @@ pub fn write(
     format: Format,
     file: &Spool,
 ) -> Result<Report, Failure> {
-    let is_wanted = |record: &Result<Record, Failure>| {
-        record.as_ref().ok().is_none_or(|it| scope.contains(it.database, &it.key))
+    let is_wanted = |item: &Result<Item, Failure>| match item {
+        Ok(Item::Record(it)) => scope.contains(it.database, &it.key),
+        Ok(_) => !scope.has_pattern(),
+        Err(_) => true,
     };
     file.clear()?;
     let mut report = Report::default();
-    encode(records(backup)?.filter(is_wanted), format, file, &mut report)?;
+    encode(items(backup)?.filter(is_wanted), format, file, &mut report)?;
     let mut reader = Reader::new(file, format)?;
-    let mut records = records(backup)?.filter(is_wanted);
+    let mut records = items(backup)?.filter(is_wanted);
     loop {
         let (written, read) = match (records.next().transpose()?, reader.next_item()?) {
             (None, None) => return Ok(report),
             (None, Some(_)) => return Err(differs(file, "it has more keys")),
-            (Some(written), read) => (written, read),
+            (Some(Item::Record(written)), read) => (written, read),
+            (library, read) if library == read => {
+                report.libraries += 1;
+                continue;
+            }
+            _ => return Err(differs(file, "a library differs")),
         };
         let (database, key, kind) =
             (written.database, written.key.clone(), written.value.type_name());
@@ -81,7 +91,7 @@ fn differs(file: &Spool, how: &str) -> Failure {
 }
 
 fn encode(
-    mut records: impl Iterator<Item = Result<Record, Failure>>,
+    mut records: impl Iterator<Item = Result<Item, Failure>>,
     format: Format,
     file: &Spool,
     report: &mut Report,
@@ -89,12 +99,23 @@ fn encode(
     let failed = |error: io::Error| file.failed("writing", error);
     let mut output = BufWriter::with_capacity(reader::BUFFER_BYTES, file.cursor());
     if format == Format::Json {
-        records.try_for_each(|record| json::write(record?, &mut output).map_err(failed))?;
+        records.try_for_each(|item| match item? {
+            Item::Record(record) => json::write(record, &mut output).map_err(failed),
+            Item::Library(code) => json::write_library(code, &mut output).map_err(failed),
+            _ => unreachable!("a backup has only keys and libraries"),
+        })?;
         return output.flush().map_err(failed);
     }
     let mut writer = rdb::Writer::new(output).map_err(failed)?;
     for record in records {
-        let mut record = record?;
+        let mut record = match record? {
+            Item::Record(record) => record,
+            Item::Library(code) => {
+                writer.write_library(&code).map_err(failed)?;
+                continue;
+            }
+            _ => unreachable!("a backup has only keys and libraries"),
+        };
         drop_activity(&mut record.value);
         if record.value.suits_only_older_servers() {
             let reason = "Redis 8.8 and Valkey 9.1 misread the length of a string in this stream, \
@@ -105,8 +126,8 @@ fn encode(
     }
     if !writer.suits_redis_6() {
         output::warn(
-            "the file needs Redis 7.0 or later, because it holds the counters of a stream; \
-             export to Redis 6.2 directly, with --to redis://HOST:PORT",
+            "the file needs Redis 7.0 or later, because it holds the counters of a stream or a \
+             function library; export to Redis 6.2 directly, with --to redis://HOST:PORT",
         );
     }
     writer.finish().map(drop).map_err(failed)

@@ -12,11 +12,12 @@ use crate::kv::rdb::{Item, Record, Value};
 use super::append_only::{self, HAS_COMMANDS, LACKS_MANIFEST};
 use super::auxiliary::Meaning;
 use super::reader::Reader;
-use super::{Format, records};
+use super::{Format, items};
 use crate::cli::backup::file_kind::FileKind;
 use crate::cli::backup::spool::Spool;
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::{Contents, Found, Key};
+use crate::cli::migrate::libraries::Libraries;
 use crate::cli::migrate::passes::Policy;
 use crate::cli::migrate::report::Remark;
 use crate::cli::migrate::scope::Scope;
@@ -46,6 +47,7 @@ pub struct FileSource {
     keys_by_database: BTreeMap<u64, u64>,
     /// Why the file may lack some data, or have data that is not copied.
     doubts: Vec<String>,
+    libraries: Vec<Vec<u8>>,
 }
 
 enum Stored {
@@ -70,10 +72,10 @@ impl FileSource {
             FileKind::Wrapped(advice) => return Err(file.unusable(&advice)),
             FileKind::Unknown => return Err(file.unusable(UNKNOWN_FORMAT)),
         };
-        let mut doubts = Vec::new();
+        let (mut doubts, mut libraries) = (Vec::new(), Vec::new());
         let (keys_by_database, saved_unix_s) =
-            check_contents(&file, format, base.is_some(), &mut doubts)?;
-        if keys_by_database.is_empty() {
+            check_contents(&file, format, base.is_some(), &mut doubts, &mut libraries)?;
+        if keys_by_database.is_empty() && libraries.is_empty() {
             let text = format!("{} has no keys: check what has written it", file.name().display());
             match format {
                 // Only an RDB file has an end, which shows that it is complete.
@@ -84,15 +86,20 @@ impl FileSource {
         if format == Format::Rdb {
             doubts.extend(append_only::doubt_about(path, saved_unix_s));
         }
-        Ok(FileSource { stored: Stored::File(file, format), keys_by_database, doubts })
+        Ok(FileSource { stored: Stored::File(file, format), keys_by_database, doubts, libraries })
     }
 
     pub fn of_backup(backup: Spool) -> Result<FileSource, Failure> {
-        let mut keys_by_database = BTreeMap::new();
-        for record in records(&backup)? {
-            *keys_by_database.entry(record?.database).or_default() += 1;
+        let (mut keys_by_database, mut libraries) = (BTreeMap::new(), Vec::new());
+        for item in items(&backup)? {
+            match item? {
+                Item::Record(record) => *keys_by_database.entry(record.database).or_default() += 1,
+                Item::Library(code) => libraries.push(code),
+                _ => {}
+            }
         }
-        Ok(FileSource { stored: Stored::Backup(backup), keys_by_database, doubts: Vec::new() })
+        let stored = Stored::Backup(backup);
+        Ok(FileSource { stored, keys_by_database, doubts: Vec::new(), libraries })
     }
 
     /// Refuses `--delete` if there are no keys, as when the command that writes a file has failed,
@@ -113,9 +120,7 @@ impl FileSource {
         mut visit: impl FnMut(Item) -> Result<(), Failure>,
     ) -> Result<bool, Failure> {
         match &self.stored {
-            Stored::Backup(backup) => {
-                records(backup)?.try_for_each(|it| visit(Item::Record(it?))).map(|()| false)
-            }
+            Stored::Backup(backup) => items(backup)?.try_for_each(|it| visit(it?)).map(|()| false),
             Stored::File(file, format) => {
                 let mut reader = Reader::new(file, *format)?;
                 while let Some(item) = reader.next_item()? {
@@ -182,6 +187,10 @@ fn value_bytes(value: &Value) -> usize {
 }
 
 impl Source for FileSource {
+    fn libraries(&mut self) -> Result<Libraries, Failure> {
+        Ok(Ok(self.libraries.clone()))
+    }
+
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
         let (mut caveats, mut pending) = (Caveats::default(), Pending::default());
         self.doubts.iter().for_each(|doubt| caveats.doubt(doubt));
@@ -209,6 +218,7 @@ impl Source for FileSource {
                     caveats.unread.push(Remark::new(&format!("{what} is not supported")));
                     return Ok(());
                 }
+                Item::Library(_) => return Ok(()),
                 Item::Aux { name, .. } => {
                     match (Meaning::of(&name), previous.and_then(|it| pending.last_mut(it))) {
                         (Meaning::MemberDeadline, Some(Found::Key(contents))) => {
@@ -269,6 +279,7 @@ fn check_contents(
     format: Format,
     has_manifest: bool,
     doubts: &mut Vec<String>,
+    libraries: &mut Vec<Vec<u8>>,
 ) -> Result<(BTreeMap<u64, u64>, Option<i64>), Failure> {
     let (mut reader, mut databases) = (Reader::new(file, format)?, BTreeMap::new());
     let (mut keys, mut is_append_only, mut far_deadlines) = (KeySet::default(), false, 0u64);
@@ -297,6 +308,10 @@ fn check_contents(
                 if unknown_fields.len() < UNKNOWN_FIELDS_MAX {
                     unknown_fields.insert(name);
                 }
+                continue;
+            }
+            Item::Library(code) => {
+                libraries.push(code);
                 continue;
             }
             Item::Unsupported { .. } | Item::Aux { .. } => continue,

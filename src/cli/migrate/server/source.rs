@@ -8,7 +8,8 @@ use super::survey::{self, Info, MOVING_SLOTS, Scan, Sharding};
 use super::{leases, read};
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::Key;
-use crate::cli::migrate::report::{Remark, Report};
+use crate::cli::migrate::libraries::Libraries;
+use crate::cli::migrate::report::Report;
 use crate::cli::migrate::scope::Scope;
 use crate::cli::migrate::source::{Batch, Caveats, Source, Visit, batches};
 use crate::cli::output;
@@ -20,7 +21,7 @@ pub struct ServerSource {
 }
 
 impl ServerSource {
-    /// Narrows the scope if the server is one shard. Reports what it holds besides keys.
+    /// Narrows the scope if the server is one shard.
     pub fn open(
         endpoint: &Endpoint,
         scope: &mut Scope,
@@ -28,12 +29,6 @@ impl ServerSource {
     ) -> Result<ServerSource, Failure> {
         let mut link = endpoint.connect()?;
         let info = Info::read(&mut link)?;
-        let functions = link.call(&[b"FUNCTION", b"LIST"])?;
-        if matches!(functions, Received::Array(it) if !it.is_empty())
-            || info.number("number_of_functions").is_some_and(|number| number > 0)
-        {
-            report.not_copied.push(&Remark::new("Redis Functions are not supported"))?;
-        }
         let sharding = Sharding::read(&mut link, &info)?;
         // Without it, the replica of a shard redirects every read. Other servers refuse it.
         let reply = link.call(&[b"READONLY"])?;
@@ -96,6 +91,16 @@ impl Source for ServerSource {
         caveats.has_changed = has_moved && before.is_within(scope) && after.is_within(scope);
         caveats.may_have_changed = has_moved || last.is_none();
         Ok(caveats)
+    }
+
+    fn libraries(&mut self) -> Result<Libraries, Failure> {
+        let libraries = survey::libraries(&mut self.link)?;
+        // A server may lack or forbid the command. That matters only if it has functions.
+        if libraries.is_err() && Info::read(&mut self.link)?.number("number_of_functions") < Some(1)
+        {
+            return Ok(Ok(Vec::new()));
+        }
+        Ok(libraries)
     }
 
     fn has_gained(&mut self, database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {

@@ -11,8 +11,9 @@ use std::collections::BTreeMap;
 use crate::cli::client::resp::Received;
 use crate::config::limits::DATABASES;
 
-use super::link::{Interruption, Link, code, page, pairs, strings};
+use super::link::{Interruption, Link, code, items, page, pairs, strings};
 use crate::cli::migrate::contents::Key;
+use crate::cli::migrate::libraries::Libraries;
 use crate::cli::migrate::report::Remark;
 use crate::cli::migrate::scope::{Scope, Slots};
 use crate::cli::migrate::source::{BATCH_KEYS, Caveats};
@@ -320,4 +321,23 @@ mod tests {
         assert!(nodes(["myself,", ""], "0-9 [9->-c]") == Sharding::Unknown(MOVING_SLOTS));
         assert!(matches!(Sharding::parse(""), Sharding::Unknown(_)));
     }
+}
+
+pub fn libraries(link: &mut Link) -> Result<Libraries, Interruption> {
+    let reply = link.call(&[b"FUNCTION", b"LIST", b"WITHCODE"])?;
+    if let Some(error) = reply.error() {
+        return Ok(Err(format!("FUNCTION LIST fails: {error}")));
+    }
+    let code = |library| {
+        let fields = items(library);
+        let mut pairs = fields.as_chunks().0.iter();
+        pairs.find_map(|pair| match pair {
+            [Received::Bulk(name), Received::Bulk(code)] if name == b"library_code" => {
+                Some(code.clone())
+            }
+            _ => None,
+        })
+    };
+    let libraries: Option<_> = items(reply).into_iter().map(code).collect();
+    Ok(libraries.ok_or_else(|| "FUNCTION LIST does not show their code".to_owned()))
 }

@@ -15,6 +15,7 @@ use super::survey::{self, Info, Scan, Sharding};
 use super::write::{Change, Writer};
 use crate::cli::exit::{DENIED, FAILED, Failure};
 use crate::cli::migrate::contents::{Found, Key};
+use crate::cli::migrate::libraries::Libraries;
 use crate::cli::migrate::report::Report;
 use crate::cli::migrate::scope::Scope;
 use crate::cli::migrate::source::Caveats;
@@ -115,6 +116,19 @@ impl Target {
         changes: &[Change<'a>],
     ) -> Result<Vec<(&'a [u8], String)>, Failure> {
         self.connection.retrying(|link| self.writer.write(link, database, changes))
+    }
+
+    pub fn libraries(&mut self) -> Result<Libraries, Failure> {
+        self.connection.retrying(survey::libraries)
+    }
+
+    /// Returns the target's error, if any.
+    pub fn load_library(&mut self, code: &[u8], replaces: bool) -> Result<Option<String>, Failure> {
+        let words: &[&[u8]] = match replaces {
+            true => &[b"FUNCTION", b"LOAD", b"REPLACE", code],
+            false => &[b"FUNCTION", b"LOAD", code],
+        };
+        self.connection.retrying(|link| Ok(link.call(words)?.error().map(str::to_owned)))
     }
 
     /// Removes the temporary keys that failed attempts have left behind.

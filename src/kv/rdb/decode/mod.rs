@@ -19,9 +19,7 @@ use std::io::Read;
 pub use input::Allowance;
 pub(super) use input::Input;
 pub(super) use lzf::EXPANSION_MAX;
-pub(super) use unsupported::{
-    KEY_WITH_METADATA, skip_function, skip_key_metadata, skip_module, skip_slot_import,
-};
+pub(super) use unsupported::{KEY_WITH_METADATA, skip_key_metadata, skip_module, skip_slot_import};
 
 use super::format::{Dialect, kind};
 use super::{Error, Value};

@@ -7,9 +7,6 @@ use crate::kv::rdb::Error;
 
 pub(in crate::kv::rdb) const KEY_WITH_METADATA: &str = "a key with metadata of a module";
 
-/// How much of the name of a function library is reported.
-const NAME_BYTES_MAX: usize = 100;
-
 /// Skips a module's value or global data, and returns the name of its type.
 pub(in crate::kv::rdb) fn skip_module<R: Read>(input: &mut Input<R>) -> Result<String, Error> {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -39,15 +36,6 @@ pub(in crate::kv::rdb) fn skip_key_metadata<R: Read>(input: &mut Input<R>) -> Re
         input.skip(4)?;
         skip_module_fields(input)
     })
-}
-
-/// A library is its source, which starts with `#!lua name=NAME`.
-pub(in crate::kv::rdb) fn skip_function<R: Read>(input: &mut Input<R>) -> Result<String, Error> {
-    let source = input.string()?;
-    let name = source.split(u8::is_ascii_whitespace).find_map(|word| word.strip_prefix(b"name="));
-    Ok(name.map_or("a function library".to_owned(), |name| {
-        format!("the function library {}", name[..name.len().min(NAME_BYTES_MAX)].escape_ascii())
-    }))
 }
 
 /// A job's name, and ranges of slots.

@@ -4,7 +4,7 @@ use mlua::{Error, Lua, Result, Value};
 
 use super::libraries::arguments::as_number;
 use super::libraries::error_value;
-use super::{Conversions, Digest, base, meter};
+use super::{Conversions, base, meter};
 
 /// The least cost of raising and catching an error.
 const ERROR_STEPS: u64 = 200;
@@ -117,8 +117,18 @@ pub(super) fn note_position(lua: &Lua, error: Value) -> Result<Value> {
     Ok(error)
 }
 
-/// The reply to a script that has ended with `error`, worded as in Redis.
-pub(super) fn reply(lua: &Lua, digest: &Digest, error: Value) -> Result<Vec<u8>> {
+/// The reply to a script that has ended with `error`, worded as in Redis. `script` is its digest,
+/// or the name of a function.
+pub(super) fn reply(lua: &Lua, script: &str, error: Value) -> Result<Vec<u8>> {
+    let mut reply = text(lua, error)?;
+    if let Some((name, line)) = meter::meter(lua).error_position.take() {
+        reply.extend_from_slice(format!(" script: {script}, on @{name}:{line}.").as_bytes());
+    }
+    Ok(reply)
+}
+
+/// The code and the message of an error.
+pub(super) fn text(lua: &Lua, error: Value) -> Result<Vec<u8>> {
     let (code, text) = match visible(lua, error)? {
         Value::Table(table) => match table.raw_get::<Value>("err")? {
             text if text.is_string() || as_number(&text).is_some() => ("", text),
@@ -129,10 +139,6 @@ pub(super) fn reply(lua: &Lua, digest: &Digest, error: Value) -> Result<Vec<u8>>
     let mut reply = code.as_bytes().to_vec();
     if let Value::String(text) = base::text(lua, &text)? {
         reply.extend_from_slice(&text.as_bytes());
-    }
-    if let Some((name, line)) = meter::meter(lua).error_position.take() {
-        let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
-        reply.extend_from_slice(format!(" script: {digest}, on @{name}:{line}.").as_bytes());
     }
     Ok(reply)
 }

@@ -4,6 +4,8 @@
 //! from the real one and refuses writes. `rawset`, `setmetatable` and the library `table` refuse a
 //! proxy, and `next` and `rawget` look behind it.
 
+use std::cell::Cell;
+
 use mlua::{Function, Lua, LuaString, Result, Table, Value};
 
 use super::libraries::arguments::{Arguments, define};
@@ -21,6 +23,8 @@ pub(super) struct Globals {
     pub(super) libraries: Libraries,
     /// Takes a script, and returns whether it succeeded, and its result or error.
     pub(super) run: Function,
+    /// `environment` has `KEYS` and `ARGV`.
+    has_arguments: Cell<bool>,
 }
 
 impl Globals {
@@ -54,13 +58,47 @@ impl Globals {
         environment.set_metatable(Some(strict))?;
         // For each error, `mlua` searches Lua's own globals for the names of functions.
         lua.globals().clear()?;
-        Ok(Globals { environment, public, libraries, run })
+        Ok(Globals { environment, public, libraries, run, has_arguments: Cell::new(true) })
     }
 
     /// Sets `KEYS` or `ARGV`. Neither is ever nil, which could change the order of `pairs(_G)`.
     pub(super) fn set(&self, name: &str, value: Value) -> Result<()> {
         self.public.raw_set(name, &value)?;
+        self.has_arguments.set(true);
         self.environment.raw_set(name, value)
+    }
+
+    /// Removes `KEYS` and `ARGV`, which a function does not have.
+    pub(super) fn hide_arguments(&self) -> Result<()> {
+        if self.has_arguments.replace(false) {
+            for name in ["KEYS", "ARGV"] {
+                self.public.raw_set(name, false)?;
+                self.environment.raw_set(name, Value::Nil)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Calls `run` while there are no global variables but `redis` and its alias, which are `api`.
+    pub(super) fn with_only_redis<T>(
+        &self,
+        api: &Table,
+        run: impl FnOnce() -> Result<T>,
+    ) -> Result<T> {
+        self.public.for_each(|name: Value, _: Value| self.environment.raw_set(name, Value::Nil))?;
+        self.environment.raw_set("redis", api)?;
+        self.environment.raw_set("server", api)?;
+        let result = run();
+        self.public.for_each(|name: Value, value: Value| self.environment.raw_set(name, value))?;
+        self.has_arguments.set(true);
+        result
+    }
+
+    /// A read-only proxy that refuses an unknown field, as `_G` does.
+    pub(super) fn strict_proxy(&self, lua: &Lua, table: Table) -> Result<Table> {
+        table.set_metatable(self.public.metatable())?;
+        let proxies = meter::shared(lua).proxies.clone();
+        read_only(lua, &proxies, table)
     }
 }
 

@@ -80,6 +80,20 @@ pub(super) fn install(lua: &Lua, environment: &Table) -> Result<()> {
     Ok(())
 }
 
+/// Adds a guard of function libraries, whose argument is the number of a function.
+pub(super) fn install_for_scope(
+    lua: &Lua,
+    environment: &Table,
+    guard: Guard,
+    note: fn(&Lua, usize) -> Result<()>,
+) -> Result<()> {
+    let function = lua.create_function(move |lua, scope: usize| {
+        meter::charge(lua, GUARD_STEPS)?;
+        note(lua, scope)
+    })?;
+    environment.raw_set(guard.variable(), function)
+}
+
 fn size(value: &Value) -> usize {
     value.as_usize().unwrap_or(0)
 }

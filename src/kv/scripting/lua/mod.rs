@@ -14,6 +14,7 @@
 //! | addresses, in the order of `next` | objects cannot be keys | `meter::tables` |
 //! | when garbage is collected | only at computed points; no weak tables | `meter` |
 //! | what earlier scripts have left | all shared tables are read-only | `globals` |
+//! | what earlier calls have left in a library | it is loaded again | `interpreter::functions` |
 //! | the C library's `sin`, `pow`, `rand` and NaN | `libm`, and a seed from the entry | `math` |
 //! | its `strtod` and `sprintf` | numbers are read and printed in Rust | `conversions` |
 //!
@@ -40,14 +41,18 @@ mod interpreter;
 mod libraries;
 mod math;
 mod meter;
+mod registration;
 #[cfg(test)]
 pub(crate) mod tests;
 
 use std::cell::Cell;
 
+use crate::kv::bytes::Bytes;
+use crate::kv::library::Library;
 pub(crate) use conversions::Conversions;
 pub(crate) use host::{Host, Limit, Remainder, Resp, RespValue};
 use interpreter::Interpreter;
+pub(crate) use interpreter::LoadOutcome;
 use meter::Halt;
 pub(crate) use meter::{STEPS_PER_MS, light_steps};
 
@@ -80,11 +85,23 @@ pub(crate) fn script_cache_bytes() -> usize {
 /// The SHA-1 of a script's text.
 pub(crate) type Digest = [u8; 20];
 
-/// One call of a script.
+/// The code that a call runs.
+#[derive(Clone, Copy)]
+pub(crate) enum Program<'a> {
+    /// `digest` identifies `text` in the cache of compiled scripts.
+    Script {
+        digest: &'a Digest,
+        text: &'a [u8],
+    },
+    Function {
+        library: &'a Library,
+        position: usize,
+    },
+}
+
+/// One call of a script or a function.
 pub(crate) struct Invocation<'a> {
-    /// Identifies `text` in the cache of compiled scripts.
-    pub(crate) digest: &'a Digest,
-    pub(crate) text: &'a [u8],
+    pub(crate) program: Program<'a>,
     pub(crate) keys: &'a [&'a [u8]],
     pub(crate) arguments: &'a [&'a [u8]],
     /// For `math.random`.
@@ -119,6 +136,18 @@ pub(crate) fn check(digest: &Digest, text: &[u8], conversions: Conversions) -> R
     let result = interpreter.load(digest, text).map(drop);
     INTERPRETER.set(interpreter.into_reusable());
     result
+}
+
+/// Compiles a function library, and runs its top level.
+pub(crate) fn load_library(name: &Bytes, text: &Bytes, conversions: Conversions) -> LoadOutcome {
+    let attempt = |mut interpreter: Interpreter, is_new| {
+        let outcome = interpreter.load_library(name, text, is_new);
+        INTERPRETER.set(interpreter.into_reusable());
+        outcome
+    };
+    attempt(take_interpreter(conversions), false)
+        .or_else(|_| attempt(Interpreter::new(conversions), true))
+        .expect("a new interpreter needs no retry")
 }
 
 /// Runs a script, and subtracts its work from `steps_left`. An error in the script is a

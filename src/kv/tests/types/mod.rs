@@ -21,6 +21,7 @@ mod entries;
 mod entry_budget;
 mod events;
 mod full_store;
+mod functions;
 mod hash;
 mod hostile;
 mod hyperloglog;

@@ -27,14 +27,23 @@ use crate::node::services::memory::shares::PoolLimit;
 pub fn start(setup: &Setup) -> Arc<AppliedScripts> {
     let table = RwLock::new(setup.machine.scripts().clone());
     let table_bytes = setup.machine.scripts().memory_bytes().into();
+    let function_counts = setup.machine.function_counts().map(AtomicU64::new);
     let compiled_limit = setup.limit(Pool::CompiledScripts);
-    Arc::new(AppliedScripts { table, table_bytes, compiled_limit, ..AppliedScripts::default() })
+    Arc::new(AppliedScripts {
+        function_counts,
+        table,
+        table_bytes,
+        compiled_limit,
+        ..AppliedScripts::default()
+    })
 }
 
 /// The scripts as of the last batch of entries.
 #[derive(Default)]
 pub struct AppliedScripts {
     table: RwLock<ScriptTable>,
+    /// The numbers of functions and of their libraries.
+    pub function_counts: [AtomicU64; 2],
     /// The memory of `table`, which can be read without its lock.
     table_bytes: AtomicU64,
     compiled_limit: PoolLimit,
@@ -59,6 +68,9 @@ impl AppliedScripts {
             *self.table.write() = machine.scripts().clone();
         }
         self.table_bytes.store(machine.scripts().memory_bytes(), Relaxed);
+        for (count, value) in self.function_counts.iter().zip(machine.function_counts()) {
+            count.store(value, Relaxed);
+        }
         let script_log = machine.take_script_log();
         for (total, count) in self.stop_counts.iter().zip(script_log.stop_counts) {
             if count > 0 {

@@ -3,6 +3,7 @@
 //! Here a script is only hashed. The state machine compiles, stores and runs it, so every one of
 //! these commands goes through the log. Below cluster version 6, [`known`] stands in for Lua.
 
+pub(super) mod functions;
 mod known;
 
 use super::parse::request;
@@ -80,20 +81,31 @@ fn eval(
             known::eval(context, arguments)
         };
     }
-    let (script, limits) = (arguments.word()?, context.parse_limits());
+    let script = arguments.word()?;
+    call_of(context, arguments, |keys, values| match is_by_digest {
+        true => {
+            let digest = digest_from_hex(script).ok_or(InvalidRequest::NoScript)?;
+            Ok(ScriptCall::of_digest(digest, keys, values))
+        }
+        false => Ok(ScriptCall::of_text(check_length(script.clone())?, keys, values)),
+    })
+}
+
+/// Parses `numkeys [key …] [argument …]`, and proposes the call that `make` returns for them.
+fn call_of(
+    context: &Context<'_>,
+    mut arguments: Arguments<'_>,
+    make: impl FnOnce(Vec<Bytes>, Vec<Bytes>) -> Parsed<ScriptCall>,
+) -> Parsed<Invocation> {
+    let limits = context.parse_limits();
     let error = |text: &str| InvalidRequest::Other(format!("Number of keys can't be {text}"));
     let key_count = usize::try_from(arguments.integer()?).map_err(|_| error("negative"))?;
     let value_count = arguments.len().checked_sub(key_count);
     let value_count = value_count.ok_or_else(|| error("greater than number of args"))?;
     let keys = (0..key_count).map(|_| arguments.key(limits)).collect::<Result<_, _>>()?;
     let values = (0..value_count).map(|_| arguments.value(limits)).collect::<Result<_, _>>()?;
-    let mut call = if is_by_digest {
-        let digest = digest_from_hex(script).ok_or(InvalidRequest::NoScript)?;
-        ScriptCall::of_digest(digest, keys, values)
-    } else {
-        ScriptCall::of_text(check_length(script.clone())?, keys, values)
-    };
-    call.is_read_only = is_read_only;
+    let mut call = make(keys, values)?;
+    call.is_read_only = !arguments.spec.writes;
     call.limits.key_bytes_max = limits.key_bytes as u64;
     call.limits.value_bytes_max = limits.value_bytes as u64;
     Ok(propose(ScriptAction::Run(Box::new(call))))
@@ -120,13 +132,15 @@ fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocat
         ("FLUSH", _) => {
             return Err(InvalidRequest::other("SCRIPT FLUSH only support SYNC|ASYNC option"));
         }
-        // A script that one server stopped would go on at the others.
-        ("KILL", _) => {
-            let text = "NOTBUSY No scripts in execution right now.";
-            Invocation::Reply(InvalidRequest::Coded(text.into()).into())
-        }
+        ("KILL", _) => not_busy(),
         _ => Invocation::Reply(help::subcommands(arguments.spec)),
     })
+}
+
+/// The reply to KILL. A script that one server stopped would go on at the others.
+fn not_busy() -> Invocation {
+    let text = "NOTBUSY No scripts in execution right now.";
+    Invocation::Reply(InvalidRequest::Coded(text.into()).into())
 }
 
 /// Hashing a long text would hold up the other clients of this thread.

@@ -84,7 +84,7 @@ fn the_small_subcommands_check_their_arguments() {
     let mut admin = Secured::admin();
     admin.expect(&[
         ("ACL CAT", "*21 +keyspace +read +write"),
-        ("ACL CAT Scripting", "*12 +eval +evalsha +eval_ro +evalsha_ro +script|load"),
+        ("ACL CAT Scripting", "*20 +eval +evalsha +eval_ro +evalsha_ro +script|load"),
         ("ACL CAT geo", "*0"),
         ("ACL CAT nope", "-ERR Unknown category 'nope'"),
         ("ACL GENPASS 0", "-ERR ACL GENPASS argument must be"),

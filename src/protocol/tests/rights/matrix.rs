@@ -60,6 +60,9 @@ fn an_admin_may_run_every_command() {
             "NOSCRIPT",
             "NOTBUSY",
             "DUMP payload",
+            "Function not found",
+            "Library not found",
+            "Missing library metadata",
         ];
         let is_valid = ["without MULTI", "TIME needs"].iter().any(|it| reply.contains(it))
             || line == "LATENCY GRAPH x" && reply.contains("No samples")
@@ -133,7 +136,8 @@ fn a_user_without_the_write_category_changes_nothing() {
         secured.call(&line);
         // These go through the log, where the commands of a script are checked as it runs them.
         let logged = ["EVAL", "SCRIPT EXISTS", "SCRIPT FLUSH", "SCRIPT LOAD", "XGROUP HELP"];
-        let is_logged = logged.iter().any(|start| line.starts_with(start));
+        let functions = ["FCALL", "FUNCTION DUMP", "FUNCTION LIST", "FUNCTION STATS"];
+        let is_logged = logged.iter().chain(&functions).any(|start| line.starts_with(start));
         assert_eq!(writes(&secured), u64::from(is_logged), "{line}");
     }
 }

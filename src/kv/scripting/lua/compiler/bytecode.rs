@@ -9,6 +9,7 @@ pub(super) mod op {
     pub const GETGLOBAL: u32 = 5;
     pub const GETTABLE: u32 = 6;
     pub const SETGLOBAL: u32 = 7;
+    pub const SETUPVAL: u32 = 8;
     pub const SETTABLE: u32 = 9;
     pub const NEWTABLE: u32 = 10;
     pub const SELF: u32 = 11;
@@ -113,6 +114,10 @@ pub(super) struct Prototype<'a> {
     pub(super) lines: Vec<u32>,
     pub(super) locals: Vec<Local<'a>>,
     upvalue_names: Vec<&'a [u8]>,
+    /// Only in a library: for each upvalue, the number of the function that declares it.
+    pub(super) upvalue_scopes: Vec<usize>,
+    /// Only in a library: its own number, if a closure assigns to one of its variables.
+    pub(super) assigned_scope: Option<usize>,
 }
 
 impl Prototype<'_> {
@@ -203,6 +208,8 @@ impl<'a> Reader<'a> {
                 Some(Local { name: it.string()?, start: it.word()?, end: it.word()? })
             })?,
             upvalue_names: self.list(Self::string)?,
+            upvalue_scopes: Vec::new(),
+            assigned_scope: None,
         })
     }
 }

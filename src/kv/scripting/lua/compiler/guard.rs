@@ -33,6 +33,10 @@ pub(in crate::kv::scripting::lua) enum Guard {
     Power,
     /// `()` refuses an assignment to a global variable.
     ReadOnly,
+    /// `(scope)`, at the start of a library's function whose variables a closure assigns to.
+    Scope,
+    /// `(scope)`, before such an assignment.
+    Upvalue,
     /// `(values…)`, before `...` is copied.
     Varargs,
 }
@@ -56,6 +60,8 @@ impl Guard {
             Guard::Operands => "(operands)",
             Guard::Power => "(power)",
             Guard::ReadOnly => "(read-only)",
+            Guard::Scope => "(scope)",
+            Guard::Upvalue => "(upvalue)",
             Guard::Varargs => "(varargs)",
         }
     }

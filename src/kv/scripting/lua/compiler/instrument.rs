@@ -53,6 +53,9 @@ pub(super) fn instrument(
         out.call(Guard::Allocate, &[Number(ARGUMENT_TABLE_BYTES)]);
         out.call(Guard::List, &[Operand(register.into())]);
     }
+    if let Some(scope) = out.function.assigned_scope {
+        out.call(Guard::Scope, &[Number(scope)]);
+    }
     // For each old instruction, where its replacement starts.
     let mut starts = Vec::with_capacity(code.len() + 1);
     let mut jumps = Vec::new();
@@ -113,6 +116,11 @@ impl<'a> Emitter<'a, '_> {
             op::GETTABLE | op::SELF => self.call_if(Switch::Lookup, Guard::Lookup, &[b]),
             op::LEN => self.call_if(Switch::Lookup, Guard::Length, &[b]),
             op::SETTABLE => self.call(Guard::Assign, &[a, b, c]),
+            op::SETUPVAL
+                if let Some(&scope) = self.function.upvalue_scopes.get(it.b() as usize) =>
+            {
+                self.call(Guard::Upvalue, &[Number(scope)]);
+            }
             op::SETGLOBAL => self.call(Guard::ReadOnly, &[]),
             op::ADD..=op::DIV if is_portable => self.read_operands(it, [b, c]),
             op::UNM if is_portable => self.read_operands(it, [b, b]),

@@ -8,6 +8,7 @@ mod bytecode;
 mod guard;
 mod instrument;
 mod numerals;
+mod scopes;
 mod source;
 
 use mlua::chunk::ChunkMode;
@@ -46,6 +47,25 @@ pub(super) fn compile(
     text: &[u8],
     environment: &Table,
 ) -> Result<(Function, Profile), String> {
+    compile_with(lua, name, text, environment, |_| {})
+}
+
+/// Compiles a function library, which also has guards for its upvalues.
+pub(super) fn compile_library(
+    lua: &Lua,
+    text: &[u8],
+    environment: &Table,
+) -> Result<(Function, Profile), String> {
+    compile_with(lua, "@user_function", text, environment, scopes::mark)
+}
+
+fn compile_with(
+    lua: &Lua,
+    name: &str,
+    text: &[u8],
+    environment: &Table,
+    prepare: fn(&mut Prototype<'_>),
+) -> Result<(Function, Profile), String> {
     let parse = |text: &[u8]| {
         let chunk = lua.load(source::without_folding(text)).set_name(name);
         chunk.set_mode(ChunkMode::Text).into_function().map_err(message)
@@ -57,6 +77,7 @@ pub(super) fn compile(
     };
     let plain = plain?.dump(false);
     let (header, mut main) = bytecode::read(&plain).ok_or("unreadable bytecode")?;
+    prepare(&mut main);
     let (mut strings, name_len_max) = (Vec::new(), main.name_len_max());
     let code_len_max = instrument_all(&mut main, conversions, &mut strings)?;
     let profile = Profile { constants: Constants::of(strings), code_len_max, name_len_max };

@@ -163,7 +163,10 @@ pub(super) fn to_number(lua: &Lua, value: &Value) -> Result<Option<f64>> {
     conversions::to_number(lua, text)
 }
 
-pub(super) fn to_string(lua: &Lua, value: &Value) -> Result<Option<BorrowedBytes>> {
+pub(in crate::kv::scripting::lua) fn to_string(
+    lua: &Lua,
+    value: &Value,
+) -> Result<Option<BorrowedBytes>> {
     if let Value::String(text) = value {
         return Ok(Some(text.as_bytes()));
     }

@@ -27,7 +27,7 @@ pub(super) fn at_caller(lua: &Lua, message: &[u8]) -> Error {
 }
 
 /// An error that reaches the client as it is. The text starts with its code.
-pub(super) fn reply(text: impl Into<Vec<u8>>) -> Error {
+pub(in crate::kv::scripting::lua) fn reply(text: impl Into<Vec<u8>>) -> Error {
     Error::external(Raised::RespValue(text.into()))
 }
 

@@ -24,7 +24,7 @@ mod tests;
 
 use mlua::{Lua, Result, Table, Value};
 
-pub(super) use errors::{LIBRARY_CHUNK, error_value};
+pub(super) use errors::{LIBRARY_CHUNK, error_value, reply as reply_error};
 
 use super::{Host, RespValue};
 

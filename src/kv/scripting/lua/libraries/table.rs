@@ -60,6 +60,7 @@ fn check_sort(call: &Arguments<'_>) -> Result<Value> {
     if call.has(2) {
         check_function(call)?;
     }
+    meter::note_write(call.lua, table)?;
     meter::allocate(call.lua, cost::CLOSURES_BYTES)?;
     // Lua's sort reads the elements without the meter, so charge for an estimate of those reads.
     let length = length(call.lua, table)? as u64;

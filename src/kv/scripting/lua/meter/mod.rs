@@ -11,11 +11,13 @@
 //! | `memory.rs`, `heap.rs` | allocations, the collector, and the limit on memory |
 //! | `strings.rs`, `similar.rs` | the cost of making a string |
 //! | `tables.rs`, `chains.rs`, `removals.rs` | the cost of using a table |
+//! | `library.rs` | whether a call has changed its function library |
 //! | `position.rs` | the line of an error |
 
 mod chains;
 mod current;
 mod heap;
+mod library;
 mod memory;
 mod position;
 mod removals;
@@ -34,6 +36,10 @@ pub(super) use chains::Chains;
 use current::MeterGuard;
 pub(super) use current::meter;
 pub(super) use heap::Heap;
+pub(super) use library::{
+    LibraryState, Phase, end_loading, note_assignment, note_hidden_state, note_scope, note_write,
+    start_call,
+};
 pub(super) use memory::{
     allocate, check_buffer, check_memory, check_result, collect, count_name, hold,
 };
@@ -118,6 +124,7 @@ pub(super) struct Meter {
     /// `None` below cluster version 7.
     pub(super) heap: Option<Heap>,
     pub(super) halt: Option<Halt>,
+    pub(super) phase: Phase,
     /// No other script has run in this interpreter.
     is_new: bool,
     /// The run has paid for moving to a new interpreter.

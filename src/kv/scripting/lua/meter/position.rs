@@ -2,7 +2,7 @@
 
 use mlua::{Error, Lua};
 
-use super::shared;
+use super::{Phase, meter, shared};
 
 /// The global variable in which a script notes the line of each tail call. Such a call removes the
 /// caller from the stack, and several library functions are written in Lua.
@@ -18,7 +18,11 @@ pub(in crate::kv::scripting::lua) fn position(lua: &Lua) -> Option<(String, usiz
             let source = frame.source();
             if source.what == "tail" {
                 let line = shared(lua).environment.raw_get(LINE_OF_TAIL_CALL).ok()?;
-                return Some(("user_script".to_owned(), line));
+                let is_script = matches!(meter(lua).phase, Phase::Script);
+                return Some((
+                    if is_script { "user_script" } else { "user_function" }.into(),
+                    line,
+                ));
             }
             let line = frame.current_line().filter(|&line| line > 0)?;
             let name = source.short_src.filter(|name| name != "[library]")?;

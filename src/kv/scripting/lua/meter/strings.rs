@@ -50,6 +50,16 @@ impl Strings {
         self.similar.forget_garbage(live_bytes);
     }
 
+    /// What a later run must know if these strings live on. `switches` are those of this run.
+    pub(super) fn as_constants(&self, switches: [bool; 3]) -> Constants {
+        Constants {
+            len_max: SHORT_STRING_BYTES + usize::from(switches[Switch::Comparison as usize]),
+            numeral_len_max: self.numeral_len_max,
+            longest_chain: self.chains.longest,
+            has_unusual_numeral: switches[Switch::Arithmetic as usize],
+        }
+    }
+
     fn record_bytes(&self) -> usize {
         self.chains.len() * KEY_BYTES + self.similar.bytes()
     }

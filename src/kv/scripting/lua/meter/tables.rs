@@ -10,6 +10,7 @@
 use mlua::{Lua, Result, Table, Value};
 
 use super::chains::{Chains, KEY_BYTES, Key};
+use super::library::{note_hidden_state, note_new_table, note_write};
 use super::removals::{Pattern, Size};
 use super::{Switch, allocate, charge, fail, keep, meter, shared, stop, switch_on};
 use crate::kv::scripting::lua::host::Limit;
@@ -61,6 +62,10 @@ impl Record {
         RECORD_BYTES + self.chains.len() * KEY_BYTES
     }
 
+    pub(super) fn empty_slots(&self) -> usize {
+        self.empty_slots
+    }
+
     fn has_slow_lookups(&self) -> bool {
         self.chains.longest > SHORT_CHAIN || self.has_huge_index
     }
@@ -74,7 +79,7 @@ impl Record {
     }
 }
 
-fn address(table: &Table) -> usize {
+pub(super) fn address(table: &Table) -> usize {
     table.to_pointer().addr()
 }
 
@@ -138,11 +143,12 @@ pub(in crate::kv::scripting::lua) fn count_slots(
 ) -> Result<()> {
     let steps = meter(lua).tariff.constructor;
     charge(lua, steps)?;
+    note_new_table(lua, table)?;
     count_empty_slots(lua, table, array + hash)?;
     allocate(lua, TABLE_BYTES + array * ARRAY_SLOT_BYTES + 2 * hash * HASH_SLOT_BYTES)
 }
 
-fn count_empty_slots(lua: &Lua, table: &Table, slots: usize) -> Result<()> {
+pub(super) fn count_empty_slots(lua: &Lua, table: &Table, slots: usize) -> Result<()> {
     if slots <= FEW_SLOTS {
         return Ok(());
     }
@@ -224,6 +230,7 @@ fn count_write(
         return Err(fail(lua, &format!("a {kind} cannot be a table key in a replicated script")));
     }
     charge(lua, WRITE_STEPS + 3 * recorded(lua, table, Record::lookup_steps))?;
+    note_write(lua, table)?;
     let Some(hashed) = key_of(key) else { return Ok(()) };
     if !is_present {
         count_insertion(lua, table, key, hashed)?;
@@ -233,6 +240,8 @@ fn count_write(
         // new string at that address for this key.
         if key.is_string() {
             keep(lua, key)?;
+            // A collection between two calls of a function would free the slot.
+            note_hidden_state(lua);
         }
         let index = index_of(key);
         let is_last = index.map_or(Ok(false), |index| is_last(table, index))?;
@@ -398,5 +407,6 @@ pub(in crate::kv::scripting::lua) fn set_metatable(
         keep(lua, &Value::Table(metatable.clone()))?;
         switch_on(lua, Switch::Lookup)?;
     }
+    note_write(lua, table)?;
     table.set_metatable(meta)
 }

@@ -4,12 +4,13 @@ mod c_library;
 mod charges;
 mod conversions;
 mod determinism;
+mod functions;
 mod language;
 mod limits;
 mod ordinary;
 pub(crate) mod random;
 
-use super::{Conversions, Host, INTERPRETER, Invocation, Limit, Resp, RespValue};
+use super::{Conversions, Host, INTERPRETER, Invocation, Limit, Program, Resp, RespValue};
 use crate::config::limits::SCRIPT_STEPS_MAX;
 use crate::kv::bytes::Bytes;
 
@@ -57,8 +58,7 @@ impl Counter {
         let has_budget = !self.is_version_6 && !self.has_old_charges;
         let entry_bytes = has_budget.then_some(self.entry_bytes.unwrap_or(ENTRY_BYTES));
         let invocation = Invocation {
-            digest,
-            text,
+            program: Program::Script { digest, text },
             keys: &[b"key"],
             arguments: &[b"7"],
             seed,

@@ -72,9 +72,16 @@ pub fn memory(node: &Node) -> Vec<String> {
     let dataset = node.server.read(Server::store_memory_bytes);
     let percent = |part: u64, whole: u64| 100.0 * part.min(whole) as f64 / whole.max(1) as f64;
     let (scripts, script_bytes) = node.scripts.usage();
+    let [functions, libraries] = node
+        .scripts
+        .function_counts
+        .each_ref()
+        .map(|it| it.load(std::sync::atomic::Ordering::Relaxed));
     lines.extend([
         "maxmemory_policy:noeviction".to_owned(),
         format!("number_of_cached_scripts:{scripts}"),
+        format!("number_of_functions:{functions}"),
+        format!("number_of_libraries:{libraries}"),
         format!("used_memory_scripts:{script_bytes}"),
         format!("used_memory_dataset:{dataset}"),
         format!("used_memory_dataset_perc:{:.2}%", percent(dataset, used)),

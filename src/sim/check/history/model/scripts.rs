@@ -66,6 +66,7 @@ impl ReferenceModel {
             }
             ScriptAction::Exists { .. } if self.has_doubtful_scripts => seen.clone(),
             ScriptAction::Exists { .. } => Reply::List(Script::ALL.map(is_known).map(flag).into()),
+            ScriptAction::Function(_) => unreachable!("no workload has function libraries"),
             ScriptAction::Flush => {
                 let now_ms = self.timeline.log_ms(self.index());
                 self.scripts.values_mut().for_each(|at| *at = at.or(Some(now_ms)));

@@ -12,7 +12,11 @@ use crate::kv::scripting::lua::meter;
 
 /// The parts of `gmatch` and `gsub` that `callbacks.lua` leaves to Rust.
 pub(super) const HELPERS: [(&str, Multiple); 5] = [
-    ("check_gmatch", subject_and_pattern),
+    ("check_gmatch", |call| {
+        // The iterator keeps its position in a variable that has no guard.
+        meter::note_hidden_state(call.lua);
+        subject_and_pattern(call)
+    }),
     ("check_gsub", check_gsub),
     ("next_match", next_match),
     ("refuse_replacement", |call| {

@@ -24,8 +24,7 @@ impl Recorder {
         let digest = &sha1_smol::Sha1::from(text).digest().bytes();
         let (text, conversions) = (text.as_bytes(), Conversions::Portable);
         let invocation = Invocation {
-            digest,
-            text,
+            program: crate::kv::scripting::lua::Program::Script { digest, text },
             keys: &[],
             arguments: &[],
             seed: 0,

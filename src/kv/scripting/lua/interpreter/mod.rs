@@ -1,13 +1,19 @@
 //! One Lua state, with its cache of compiled scripts.
 
+mod functions;
+
 use std::collections::BTreeMap;
 
-use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Value};
+use mlua::{Function, Lua, LuaOptions, RegistryKey, StdLib, Table, Value};
 
 use super::compiler::{self, Profile};
 use super::globals::Globals;
-use super::meter::{self, Halt, Heap};
-use super::{Conversions, Digest, Host, Invocation, Limit, RespValue, errors, math};
+use super::meter::{self, Halt, Heap, Meter};
+use super::registration::Loader;
+use super::{Conversions, Digest, Host, Invocation, Limit, Program, RespValue, errors, math};
+use crate::kv::bytes::Bytes;
+use functions::CompiledLibrary;
+pub(crate) use functions::LoadOutcome;
 
 /// Between scripts, garbage is collected when it exceeds the live memory by this much.
 const GARBAGE_BYTES: usize = 256 << 10;
@@ -19,6 +25,9 @@ const CACHED_SCRIPT_STEPS_MAX: u64 = 8_000_000;
 pub(super) struct Interpreter {
     globals: Globals,
     scripts: BTreeMap<Digest, Compiled>,
+    /// By name.
+    libraries: BTreeMap<Bytes, CompiledLibrary>,
+    loader: Option<Loader>,
     text_bytes: usize,
     /// The memory in use after the last collection.
     live_bytes: usize,
@@ -46,6 +55,23 @@ pub(super) struct Costs {
     bytes: usize,
 }
 
+impl Costs {
+    fn of(text: &[u8], profile: Profile) -> Costs {
+        let steps = compiler::compile_steps(text);
+        let runs = if steps > CACHED_SCRIPT_STEPS_MAX { 1 } else { RUNS_PER_COMPILATION };
+        Costs { profile, steps_per_run: steps / runs, bytes: steps as usize / 2 }
+    }
+}
+
+/// A list of keys or arguments.
+fn list(lua: &Lua, words: &[&[u8]]) -> mlua::Result<Table> {
+    let list = meter::table(lua, words.len())?;
+    for (index, word) in words.iter().enumerate() {
+        list.raw_seti(index + 1, meter::string(lua, word)?)?;
+    }
+    Ok(list)
+}
+
 impl Interpreter {
     pub(super) fn new(conversions: Conversions) -> Interpreter {
         Self::try_new(conversions).expect("setting up Lua depends on no input")
@@ -60,6 +86,8 @@ impl Interpreter {
         Ok(Interpreter {
             globals,
             scripts,
+            libraries: BTreeMap::new(),
+            loader: None,
             text_bytes: 0,
             live_bytes,
             jump_bytes_max: 0,
@@ -86,9 +114,7 @@ impl Interpreter {
         let (function, profile) =
             compiler::compile(&self.lua, "@user_script", text, &self.globals.environment)
                 .map_err(|error| format!("ERR Error compiling script (new function): {error}"))?;
-        let steps = compiler::compile_steps(text);
-        let runs = if steps > CACHED_SCRIPT_STEPS_MAX { 1 } else { RUNS_PER_COMPILATION };
-        let costs = Costs { profile, steps_per_run: steps / runs, bytes: steps as usize / 2 };
+        let costs = Costs::of(text, profile);
         if let Ok(key) = self.lua.create_registry_value(&function) {
             self.text_bytes += text.len();
             self.scripts.insert(*digest, Compiled { text: text.into(), function: key, costs });
@@ -104,15 +130,45 @@ impl Interpreter {
         host: &mut dyn Host,
         is_new: bool,
     ) -> Result<RespValue, Halt> {
-        let (script, costs) = match self.load(invocation.digest, invocation.text) {
+        let (digest, text) = match invocation.program {
+            Program::Script { digest, text } => (digest, text),
+            Program::Function { library, position } => {
+                return self.run_function(
+                    (library, position),
+                    invocation,
+                    steps_left,
+                    host,
+                    is_new,
+                );
+            }
+        };
+        let (script, costs) = match self.load(digest, text) {
             Ok(loaded) => loaded,
             Err(error) => return Ok(RespValue::Error(error)),
         };
+        let execute = || self.execute(script, digest, invocation);
+        let (result, account) = self.metered(costs, invocation, steps_left, host, is_new, execute);
+        self.conclude(result, &account)
+    }
+
+    /// Calls `execute` as one run of the meter, and returns the meter too.
+    fn metered(
+        &self,
+        costs: Costs,
+        invocation: &Invocation<'_>,
+        steps_left: &mut u64,
+        host: &mut dyn Host,
+        is_new: bool,
+        execute: impl FnOnce() -> mlua::Result<RespValue>,
+    ) -> (mlua::Result<RespValue>, Meter) {
         let lua = &self.lua;
         // Collect the compiler's garbage now. Freeing it later would hide some of the script's
         // growth.
-        if is_new && invocation.entry_bytes.is_some() && meter::collect(lua).is_err() {
-            return Err(Halt::Limit(Limit::Memory));
+        if is_new
+            && invocation.entry_bytes.is_some()
+            && let Err(error) = meter::collect(lua)
+        {
+            return (Err(error), Meter::default());
         }
         let heap = invocation
             .entry_bytes
@@ -123,19 +179,28 @@ impl Interpreter {
             // This finds out how much memory the entry has left.
             meter::lend(lua, host, |_| Ok(()))?;
             costs.profile.count(lua)?;
-            self.globals.libraries.with_host(lua, host, || self.execute(script, invocation))
+            self.globals.libraries.with_host(lua, host, execute)
         });
         if let Err(error) = &result {
             errors::note_failure(lua, error);
         }
         let account = meter::finish(lua);
+        if account.halt != Some(Halt::Retry) {
+            *steps_left = account.steps_left;
+        }
+        (result, account)
+    }
+
+    /// Notes what a run has left in the interpreter, and returns its outcome.
+    fn conclude(
+        &mut self,
+        result: mlua::Result<RespValue>,
+        account: &Meter,
+    ) -> Result<RespValue, Halt> {
         self.is_tainted |= account.is_tainted;
         self.jump_bytes_max = account.heap.map_or(0, |heap| heap.jump_bytes_max);
         if account.has_colliding_strings() {
             self.live_bytes = 0;
-        }
-        if account.halt != Some(Halt::Retry) {
-            *steps_left = account.steps_left;
         }
         match (account.halt, result) {
             (Some(halt), _) => Err(halt),
@@ -145,21 +210,25 @@ impl Interpreter {
         }
     }
 
-    fn execute(&self, script: Function, invocation: &Invocation<'_>) -> mlua::Result<RespValue> {
+    fn execute(
+        &self,
+        script: Function,
+        digest: &Digest,
+        invocation: &Invocation<'_>,
+    ) -> mlua::Result<RespValue> {
         let lua = &self.lua;
         math::seed(lua, invocation.seed);
         // The previous KEYS and ARGV survive a garbage collection in this loop. That can only make
         // this script move to a new interpreter, which does not change its outcome.
         for (name, words) in [("KEYS", invocation.keys), ("ARGV", invocation.arguments)] {
-            let list = meter::table(lua, words.len())?;
-            for (index, word) in words.iter().enumerate() {
-                list.raw_seti(index + 1, meter::string(lua, word)?)?;
-            }
-            self.globals.set(name, Value::Table(list))?;
+            self.globals.set(name, Value::Table(list(lua, words)?))?;
         }
         match self.globals.run.call(script)? {
             (true, result) => self.globals.libraries.to_reply(lua, &result),
-            (false, error) => errors::reply(lua, invocation.digest, error).map(RespValue::Error),
+            (false, error) => {
+                let digest: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+                errors::reply(lua, &digest, error).map(RespValue::Error)
+            }
         }
     }
 

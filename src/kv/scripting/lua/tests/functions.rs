@@ -1,0 +1,106 @@
+//! A function has one result and one charge, whatever the interpreter has cached.
+
+use super::{Counter, ENTRY_BYTES, forget_history, render, run};
+use crate::config::limits::SCRIPT_STEPS_MAX;
+use crate::kv::bytes::Bytes;
+use crate::kv::library::Library;
+use crate::kv::scripting::lua::{self, Conversions, Invocation, Program};
+
+/// A library with the function `f`, which has `body`.
+fn load(top_level: &str, body: &str) -> Result<Library, String> {
+    let text = format!("#!lua\n{top_level}\nredis.register_function('f', function() {body} end)");
+    let (name, text) = (Bytes::from("l"), Bytes::from(text));
+    let outcome = lua::load_library(&name, &text, Conversions::Portable);
+    match outcome.error {
+        Some(error) => Err(String::from_utf8_lossy(&error).into_owned()),
+        None => Ok(Library { name, text, functions: outcome.functions }),
+    }
+}
+
+/// The result of `f`, and its steps.
+fn call(library: &Library) -> (String, u64) {
+    let invocation = Invocation {
+        program: Program::Function { library, position: library.functions.len() - 1 },
+        keys: &[b"key"],
+        arguments: &[b"7"],
+        seed: 0,
+        conversions: Conversions::Portable,
+        entry_bytes: Some(ENTRY_BYTES),
+        charges_cache_misses: true,
+    };
+    let mut steps_left = SCRIPT_STEPS_MAX;
+    let result = lua::run(&invocation, &mut steps_left, &mut Counter::default());
+    let result = result.map_or_else(|limit| format!("{limit:?}"), |it| render(&it));
+    (result, SCRIPT_STEPS_MAX - steps_left)
+}
+
+#[test]
+fn every_call_finds_its_library_as_it_was_after_loading() {
+    let large = format!("local t = {{{}}}", "7,".repeat(300));
+    let factory = "local function make() local n = 0
+        return function() return function() n = n + 1 return n end end end local g = make()";
+    let cases = [
+        ("local n = 0", "n = n + 1 return n", "1"),
+        (
+            "local n = 0",
+            "n = n + 1 error({err = 'E ' .. n})",
+            "E 1 script: f, on @user_function:3.",
+        ),
+        ("local n = 0", "coroutine.wrap(function() n = n + 1 end)() return n", "1"),
+        (factory, "return g()()", "1"),
+        ("local t = {{n = 0}}", "t[1].n = t[1].n + 1 return t[1].n", "1"),
+        ("local t = {}", "table.insert(t, 1) return #t", "1"),
+        ("local t = {1, 2, 3}", "return table.remove(t)", "3"),
+        ("local t = {}", "rawset(t, #t + 1, 1) return #t", "1"),
+        ("local t = {2, 1}", "local first = t[1] table.sort(t) return first", "2"),
+        ("local t = {}", "local x = t.x setmetatable(t, {__index = {x = 5}}) return x or 0", "0"),
+        ("local t = {}", "setmetatable({}, {__newindex = t})[#t + 1] = 1 return #t", "1"),
+        ("local t = (function(...) return arg end)(1)", "t.n = t.n + 1 return t.n", "2"),
+        ("local word = ('a b'):gmatch('%a')", "return word()", "a"),
+        ("local t = {a = 1, b = 2} t.a = nil", "t.a = 3 return t.a + t.b", "5"),
+        (&large, "t[1] = t[1] + 1 return t[1] + #t", "308"),
+        ("local s = ('1'):rep(20)", "return tostring(s + 0)", "1.1111111111111e+19"),
+        (
+            "",
+            "return tostring(_G.KEYS) .. tostring(pcall(function() return ARGV end))",
+            "falsefalse",
+        ),
+        ("local n = 0", "n = n + 1 for i = 1, 6e6 do end return n", "1"),
+    ];
+    for (top_level, body, expected) in cases {
+        let library = load(top_level, body).expect(body);
+        let first = call(&library);
+        assert_eq!(first.0, expected, "{body}");
+        assert_eq!(call(&library), first, "again: {body}");
+        assert_eq!(run("return #('x'):rep(1e6) .. KEYS[1] .. type(pairs)"), "1000000keyfunction");
+        assert_eq!(call(&library), first, "after a script and a collection: {body}");
+        forget_history();
+        assert_eq!(call(&library), first, "in a new interpreter: {body}");
+    }
+}
+
+#[test]
+fn only_a_call_that_changes_its_library_pays_for_loading_it() {
+    let top_level = "local calls, t = 0, {} for i = 1, 2000 do t[i] = {} end";
+    let steps = |body| call(&load(top_level, body).expect(body)).1;
+    let reading = steps("local n, u = calls, {} ;(function() n = n + 1 end)() u[1] = t[n]");
+    assert!(reading < 10_000, "{reading}");
+    assert!(steps("calls = calls + 1") > 100_000);
+    assert!(steps("t[1].x = 1") > 100_000);
+}
+
+#[test]
+fn loading_has_limits_and_leaves_the_sandbox_intact() {
+    for (top_level, problem) in [
+        ("while true do end", "FUNCTION LOAD timeout"),
+        ("local s = ('x'):rep(1e7)", "too much memory"),
+        // A stack overflow is charged for a new interpreter.
+        ("local function f() return 1 + f() end f()", "FUNCTION LOAD timeout"),
+        ("redis.call('PING')", "nonexistent global variable 'call'"),
+        ("local random = math.random", "nonexistent global variable 'math'"),
+    ] {
+        let error = load(top_level, "").expect_err(top_level);
+        assert!(error.contains(problem), "{top_level}: {error}");
+        assert_eq!(run("return math.floor(redis.call('PING')) .. KEYS[1]"), "1key");
+    }
+}
