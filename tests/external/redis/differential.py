@@ -11,6 +11,7 @@ import sys
 import urllib.request
 
 import current
+import function_commands
 import servers
 from commands import Commands
 
@@ -31,6 +32,8 @@ def normalize(command, reply):
         kind, contents = without_negative_zero(reply)
     if not isinstance(contents, list):
         return kind, contents
+    if name == "FUNCTION" and command[1] == "LIST":
+        return kind, sorted(contents, key=repr)
     if name == "XINFO" and command[1] == "STREAM":
         return kind, servers.comparable_stream(contents)
     if name == "XINFO":
@@ -94,6 +97,8 @@ def compare_replies(commands, expected, found):
 
 def compare_states(redis_port, port):
     expected, found = (servers.contents(it, with_activity=True) for it in (redis_port, port))
+    for state, it in [(expected, redis_port), (found, port)]:
+        state[-1, b"libraries"] = run(servers.Client(it), [["FUNCTION", "LIST", "WITHCODE"]])
     for key in sorted(expected.keys() | found.keys()):
         if expected.get(key) != found.get(key):
             return f"key {key}:\n  Redis {show(expected.get(key))}\n  ours  {show(found.get(key))}"
@@ -102,6 +107,7 @@ def compare_states(redis_port, port):
 
 def check_seed(seed, length, redis_port, port):
     commands = [["FLUSHALL"], *Commands(random.Random(seed)).sequence(length)]
+    commands += function_commands.sequence(random.Random(seed), length // 10)
     protocol = 2 + seed % 2
     expected = run(servers.Client(redis_port, protocol), commands)
     half = len(commands) // 2

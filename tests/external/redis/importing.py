@@ -620,5 +620,51 @@ class RoundTrip(unittest.TestCase):
             self.assert_same_as_at_first(port)
 
 
+class Libraries(unittest.TestCase):
+    CODE = "#!lua name=mine\nredis.register_function('f', function() return %d end)"
+
+    def setUp(self):
+        self.port = self.enterContext(servers.redis(program=current.server()))
+        self.cluster = self.enterContext(servers.Cluster(1))
+        self.redis, self.ours = servers.Client(self.port), servers.Client(self.cluster.ports[0])
+        self.redis.call("FUNCTION", "LOAD", self.CODE % 1)
+
+    def copy(self, *arguments):
+        code, report, message = run(self.cluster, *arguments)
+        self.assertEqual((code, report and report["libraries"]), (0, 1), (report, message))
+
+    def test_other_code_is_listed_until_it_may_be_replaced(self):
+        self.ours.call("FUNCTION", "LOAD", self.CODE % 2)
+        for options in [[], ["--replace", "--dry-run"]]:
+            code, report, _ = run_import(url_of(self.port), self.cluster, *options)
+            self.assertEqual(code, 12)
+            self.assertIn("the library mine", report["not_copied"][0]["reason"])
+            self.assertEqual(self.ours.call("FCALL", "f", 0), (":", 2))
+        self.copy("import", url_of(self.port), "--replace")
+        self.assertEqual(self.ours.call("FCALL", "f", 0), (":", 1))
+
+    def test_through_files_and_back_to_redis(self):
+        self.redis.call("SAVE")
+        saved = Path(self.redis.call("CONFIG", "GET", "dir")[1][1][1].decode()) / "dump.rdb"
+        self.copy("import", saved)
+        directory = self.cluster.config.parent
+        for name in ["all.jsonl", "dump.rdb"]:
+            self.copy("export", "--to", directory / name)
+            self.ours.call("FUNCTION", "FLUSH")
+            self.copy("import", directory / name)
+        self.redis.call("FUNCTION", "FLUSH")
+        self.copy("export", "--to", url_of(self.port))
+        self.assertEqual(self.redis.call("FCALL", "f", 0), (":", 1))
+        with servers.redis("--dir", directory) as port:
+            self.assertEqual(servers.Client(port).call("FCALL", "f", 0), (":", 1))
+
+    def test_each_restores_the_payload_of_the_other(self):
+        for source, target in [(self.redis, self.ours), (self.ours, self.redis)]:
+            target.call("FUNCTION", "FLUSH")
+            _, payload = source.call("FUNCTION", "DUMP")
+            self.assertEqual(target.call("FUNCTION", "RESTORE", payload), ("+", b"OK"))
+            self.assertEqual(target.call("FCALL", "f", 0), (":", 1))
+
+
 if __name__ == "__main__":
     unittest.main(warnings="ignore")

@@ -18,7 +18,7 @@ from pathlib import Path
 import servers
 
 UNITS = [f"type/{name}" for name in ["string", "incr", "hash", "list", "set", "zset"]]
-UNITS += ["type/stream", "type/stream-cgroups", "pubsub", "scripting"]
+UNITS += ["type/stream", "type/stream-cgroups", "pubsub", "scripting", "functions"]
 UNITS += ["keyspace", "scan", "expire", "multi", "bitops", "bitfield", "sort", "dump"]
 SHARE_MIN = 0.95
 
@@ -53,9 +53,6 @@ def source_tree():
 
 def patched_copy(source, directory):
     shutil.copytree(source / "tests", directory / "tests")
-    # Most tests of scripts run twice. The pass with FCALL is left out.
-    unit = directory / "tests/unit/scripting.tcl"
-    unit.write_text(unit.read_text().replace("foreach is_eval {0 1}", "foreach is_eval {1}"))
     # A subscriber is counted until the close of its connection is committed. The tests that count
     # subscribers therefore wait until those of the previous test are gone.
     unit = directory / "tests/unit/pubsub.tcl"
