@@ -6,7 +6,7 @@ use crate::source::{assert_none, crate_paths, is_within, module_path, shipped_co
 
 /// The paths that each layer may use, besides its own, the limits, the naming of servers and the
 /// text of times. `*` is all. A module belongs to the innermost layer that contains it.
-const LAYERS: [(&str, &[&str]); 35] = [
+const LAYERS: [(&str, &[&str]); 36] = [
     ("config::limits", &[]),
     ("config::naming", &[]),
     ("config::times", &[]),
