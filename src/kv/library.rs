@@ -34,7 +34,7 @@ pub(crate) struct FunctionInfo {
 
 /// A bit for each of [`FunctionFlags::NAMES`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct FunctionFlags(pub(in crate::kv) u8);
+pub(crate) struct FunctionFlags(pub(super) u8);
 
 impl FunctionFlags {
     const NAMES: [&str; 5] =
@@ -52,7 +52,7 @@ impl FunctionFlags {
 }
 
 impl Library {
-    pub(in crate::kv) fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         let of_function = |it: &FunctionInfo| {
             OVERHEAD_BYTES + 2 * it.name.len() + it.description.as_ref().map_or(0, |it| it.len())
         };
