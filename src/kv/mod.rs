@@ -42,6 +42,7 @@
 //! | `store` | the databases: keys, values, deadlines and their indexes |
 //! | `collections` | the data structures of hashes, lists, sets, sorted sets and streams |
 //! | `rdb` | Redis' serialization format, for DUMP, RESTORE, `import` and `export` |
+//! | `clock` | the two replicated clocks that deadlines refer to |
 //! | `numeral` | reads floating-point numbers alike on every host |
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
 //! | `access`, `arity`, `command_flags` | a command's rights, arguments and other properties |
@@ -51,6 +52,7 @@ pub(crate) mod access;
 pub(crate) mod arity;
 pub(crate) mod budget;
 pub(crate) mod bytes;
+mod clock;
 pub mod cluster;
 mod collections;
 mod command_flags;

@@ -67,8 +67,8 @@ impl Store {
         }
     }
 
-    /// Whether the outcome depends on one of the `affected` keys, which are those whose deadline
-    /// satisfies `is_affected`.
+    /// Whether the outcome depends on one of the `affected` keys, which are those whose deadline,
+    /// or that of a field, satisfies `is_affected`.
     fn reads_any<'a>(
         &self,
         read: &Action,
@@ -76,8 +76,13 @@ impl Store {
         mut affected: impl Iterator<Item = Slice<'a>>,
         is_affected: impl Fn(StoredDeadline) -> bool,
     ) -> bool {
-        let is_affected =
-            |key: &Bytes| self.find(key).and_then(|found| found.deadline).is_some_and(&is_affected);
+        let is_affected = |key: &Bytes| {
+            self.find(key).is_some_and(|found| {
+                let hash = found.value.expiring_hash().into_iter();
+                let of_fields = hash.flat_map(|it| it.next_deadlines(self.clock()));
+                found.deadline.into_iter().chain(of_fields).any(&is_affected)
+            })
+        };
         let query = match read {
             Action::Query(query) => query,
             Action::Call(call) if call.reads_unnamed_keys() => return affected.next().is_some(),

@@ -72,6 +72,7 @@ fn hash(value: &Value) -> u64 {
         Value::String(string) => string.hash(state),
         Value::List(items) | Value::Set(items) => items.hash(state),
         Value::Hash(fields) => fields.hash(state),
+        Value::ExpiringHash(fields) => fields.hash(state),
         // Adding zero turns -0 into 0, as the target does.
         Value::SortedSet(members) => {
             members.iter().for_each(|(it, score)| (it, (score + 0.0).to_bits()).hash(state));

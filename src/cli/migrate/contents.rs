@@ -45,6 +45,7 @@ impl Contents {
             Value::Set(members) => members.dedup(),
             Value::SortedSet(members) => members.dedup_by(|a, b| a.0 == b.0),
             Value::Hash(fields) => fields.dedup_by(|a, b| a.0 == b.0),
+            Value::ExpiringHash(fields) => fields.dedup_by(|a, b| a.name == b.name),
             Value::Stream(stream) => count_pending_deletions(stream),
         }
         Contents {
@@ -71,6 +72,7 @@ impl Contents {
             Value::List(items) | Value::Set(items) => items.len(),
             Value::SortedSet(members) => members.len(),
             Value::Hash(fields) => fields.len(),
+            Value::ExpiringHash(fields) => fields.len(),
             Value::Stream(stream) => stream.entries.len(),
         }
     }

@@ -77,7 +77,7 @@ impl KeyPrinter {
         if !self.json {
             return match element {
                 Element::Plain(it) => writeln!(output, "  \"{}\"", it.escape_ascii()),
-                Element::Field(name, value) => {
+                Element::Field(name, value) | Element::ExpiringField(name, value, _) => {
                     writeln!(output, "  \"{}\" = \"{}\"", name.escape_ascii(), value.escape_ascii())
                 }
                 Element::Scored(member, score) => {
@@ -88,7 +88,9 @@ impl KeyPrinter {
         }
         let fields = match element {
             Element::Plain(it) => field("value", it),
-            Element::Field(name, value) => [field("field", name), field("value", value)].join(","),
+            Element::Field(name, value) | Element::ExpiringField(name, value, _) => {
+                [field("field", name), field("value", value)].join(",")
+            }
             Element::Scored(member, score) => {
                 // A string, because JSON has no number for infinity.
                 format!(r#"{},"score":"{}""#, field("value", member), score_text(score))

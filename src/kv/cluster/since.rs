@@ -133,3 +133,5 @@ pub(crate) const HELD_SET_POPS: ClusterVersion = ClusterVersion::V9;
 pub(crate) const RENEWED_POPS: ClusterVersion = ClusterVersion::V9;
 /// The log holds a secret, which a peer without TLS must prove if the cluster has a password.
 pub(crate) const PEER_SECRET: ClusterVersion = ClusterVersion::V9;
+/// The fields of a hash may have deadlines.
+pub(crate) const FIELD_DEADLINES: ClusterVersion = ClusterVersion::V9;

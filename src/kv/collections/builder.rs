@@ -6,7 +6,7 @@ use super::sequence::{Entry, INLINE_BYTES_MAX, Layout, Packed, Sequence, Text, T
 use super::set::{decode_integer, encode_integer};
 use super::sorted_set::{INLINE_MEMBER_BYTES_MAX, Members, Trees, encode_score, score_order};
 use super::table::{Table, entry_hash, named, sorted_by_name};
-use super::{Collection, Element, Form, Hash, List, Set, SortedSet};
+use super::{Collection, Element, ExpiringHash, Form, Hash, List, Set, SortedSet, expiring_hash};
 use crate::config::limits::PACKED_ELEMENT_BYTES_MAX;
 use crate::kv::bytes::parse_integer;
 use crate::kv::digest::Sum;
@@ -20,6 +20,8 @@ const DISCARDED_CHUNK_BYTES: usize = 32 * 1024;
 pub(in crate::kv) struct Builder {
     form: Form,
     tree: Tree,
+    /// Those of the fields in `tree`.
+    deadlines: SortedSet,
     /// What the discarded elements add to the sum of the hashes.
     discarded: Sum,
 }
@@ -28,7 +30,7 @@ impl Builder {
     pub(in crate::kv) fn new(form: Form) -> Builder {
         let has_orders = !matches!(form, Form::List | Form::IntegerSet);
         let tree = Tree::new(Layout { has_orders, has_values: form.has_values() });
-        Builder { form, tree, discarded: Sum::default() }
+        Builder { form, tree, deadlines: SortedSet::default(), discarded: Sum::default() }
     }
 
     /// Validates and adds the next element, in the order of [`Collection::each_element`].
@@ -49,7 +51,10 @@ impl Builder {
             (PackedSet | Form::Set, Element::Plain(member)) => {
                 named(Text::new(member, INLINE_BYTES_MAX, &mut long_name), Text::EMPTY)
             }
-            (PackedHash | Form::Hash, Element::Field(field, value)) => named(
+            (
+                PackedHash | Form::Hash,
+                Element::Field(field, value) | Element::ExpiringField(field, value, _),
+            ) => named(
                 Text::new(field, INLINE_BYTES_MAX, &mut long_name),
                 Text::new(value, INLINE_BYTES_MAX, &mut long_value),
             ),
@@ -67,6 +72,9 @@ impl Builder {
         }
         ensure(self.may_follow(entry), "elements are not in order")?;
         self.tree.push(entry);
+        if let Element::ExpiringField(field, _, deadline) = element {
+            self.deadlines.insert(field, expiring_hash::score_of(deadline.into()));
+        }
         Ok(())
     }
 
@@ -107,7 +115,7 @@ impl Builder {
     }
 
     pub(in crate::kv) fn finish(self) -> Result<Collection, &'static str> {
-        let Builder { form, tree, .. } = self;
+        let Builder { form, tree, deadlines, .. } = self;
         ensure(tree.len() > 0, "a collection is empty")?;
         let sum = || tree.iter().map(entry_hash).collect::<Sum>();
         let packed = || Packed::collect(form.has_values(), sum(), tree.iter());
@@ -121,7 +129,9 @@ impl Builder {
         Ok(match form {
             Form::Stream => return Err("a stream has a builder of its own"),
             Form::List => List::of_tree(tree).into(),
-            Form::PackedHash | Form::Hash => Hash(table()).into(),
+            Form::PackedHash | Form::Hash => {
+                ExpiringHash { fields: Hash(table()), deadlines }.into()
+            }
             Form::IntegerSet | Form::PackedSet | Form::Set => {
                 Set { table: table(), is_binary: form == Form::IntegerSet }.into()
             }

@@ -3,12 +3,23 @@
 //! A script can store the result of DUMP, so the order of the elements is part of the log format.
 //! It is the order of the collection, which is the same on every server.
 
-use super::{Collection, Consumer, Group, Stream, StreamEntry, StreamId};
+use super::{Collection, Consumer, Fields, Group, Stream, StreamEntry, StreamId};
+use crate::kv::clock::Clock;
 use crate::kv::rdb;
 
 impl Collection {
-    pub(in crate::kv) fn to_rdb(&self) -> rdb::Value {
+    /// Expired fields are left out.
+    pub(in crate::kv) fn to_rdb(&self, clock: Clock) -> rdb::Value {
         match self {
+            Collection::ExpiringHash(_) => {
+                let hash = Fields::of(self, clock).expect("it is a hash");
+                let unix_ms = |at| clock.to_unix_ms(at).cast_signed();
+                rdb::Value::of_fields(hash.iter().map(|(name, value)| rdb::Field {
+                    expires_at_ms: hash.deadline(&name).map(unix_ms),
+                    name: name.to_vec(),
+                    value: value.to_vec(),
+                }))
+            }
             Collection::Hash(hash) => {
                 rdb::Value::Hash(hash.iter().map(|(f, v)| (f.to_vec(), v.to_vec())).collect())
             }

@@ -36,6 +36,8 @@ pub enum Element<'a> {
     Plain(&'a [u8]),
     /// A field of a hash, and its value.
     Field(&'a [u8], &'a [u8]),
+    /// A field, its value and its deadline: a log time or, with the top bit set, a time of day.
+    ExpiringField(&'a [u8], &'a [u8], u64),
     /// A member of a sorted set, and its score.
     Scored(&'a [u8], f64),
     /// A part of a stream, which may hold several entries or none.
@@ -74,6 +76,11 @@ impl Collection {
         self.entries().try_for_each(|entry| {
             each(match self {
                 Collection::Hash(_) => Element::Field(entry.name.get(), entry.value.get()),
+                Collection::ExpiringHash(hash) => {
+                    let (name, value) = (entry.name.get(), entry.value.get());
+                    let expiring = |at| Element::ExpiringField(name, value, u64::from(at));
+                    hash.deadline(name).map_or(Element::Field(name, value), expiring)
+                }
                 Collection::SortedSet(_) => Element::Scored(entry.name.get(), score_of(entry)),
                 _ => Element::Plain(entry.name.get()),
             })
@@ -91,6 +98,11 @@ impl Collection {
             return self.hash_with(list_sum(self.entries().map(|it| digest(it.name.get()))));
         }
         let (mut sum, mut previous) = (Sum::default(), None);
+        if let Collection::ExpiringHash(hash) = self {
+            let deadlines = hash.deadlines.entries(0..hash.deadlines.len());
+            let hash_of = |it: Entry<'_>| pair_hash(digest(it.name.get()), digest(it.value.get()));
+            sum = deadlines.map(hash_of).collect();
+        }
         for entry in self.entries() {
             let name = digest(entry.name.get());
             sum.add(pair_hash(name, digest(entry.value.get())));
@@ -108,6 +120,7 @@ impl Collection {
     pub(super) fn entries(&self) -> Iter<'_> {
         match self {
             Collection::Hash(hash) => hash.0.0.iter(),
+            Collection::ExpiringHash(hash) => hash.fields.0.0.iter(),
             Collection::List(list) => list.0.iter(),
             Collection::Set(set) => set.table.0.iter(),
             Collection::SortedSet(set) => set.entries(0..set.len()),

@@ -16,6 +16,7 @@
 
 mod builder;
 mod convert;
+mod expiring_hash;
 mod form;
 mod list;
 mod sequence;
@@ -27,6 +28,7 @@ mod table;
 mod tests;
 
 pub(super) use builder::Builder;
+pub(super) use expiring_hash::{ExpiringHash, FIELD_DEADLINE_MS_MAX, Fields, FieldsMut};
 pub use form::Element;
 pub(super) use form::Form;
 pub(super) use list::List;
@@ -46,10 +48,16 @@ use sorted_set::Members;
 /// The size up to which Redis packs a list.
 const LISTPACK_BYTES_MAX: usize = 8192;
 
+/// The memory of an [`ExpiringHash`] and of its entry in the store's index, and what a deadline
+/// takes beyond the name of its field. Both are part of the log format.
+const EXPIRING_HASH_BYTES: usize = 192;
+const FIELD_DEADLINE_BYTES: usize = 48;
+
 /// A value that is not a string.
 #[derive(Clone, Debug)]
 pub(super) enum Collection {
     Hash(Hash),
+    ExpiringHash(Arc<ExpiringHash>),
     List(List),
     Set(Set),
     SortedSet(SortedSet),
@@ -118,8 +126,8 @@ impl Collection {
         match self {
             Collection::List(_) => Form::List,
             Collection::Stream(_) => Form::Stream,
-            Collection::Hash(hash) if hash.0.0.tree().is_some() => Form::Hash,
-            Collection::Hash(_) => Form::PackedHash,
+            Collection::Hash(hash) => hash.form(),
+            Collection::ExpiringHash(hash) => hash.fields.form(),
             Collection::Set(set) if set.is_binary => Form::IntegerSet,
             Collection::Set(set) if set.table.0.tree().is_some() => Form::Set,
             Collection::Set(_) => Form::PackedSet,
@@ -141,10 +149,10 @@ impl Collection {
             Collection::List(list) => list.0.sum(),
             Collection::Stream(stream) => stream.sum(),
             Collection::Set(set) => set.table.0.sum(),
-            Collection::SortedSet(set) => match &set.0 {
-                Members::Packed(packed) => packed.sum(),
-                Members::Trees(trees) => trees.sum,
-            },
+            Collection::SortedSet(set) => set.sum(),
+            Collection::ExpiringHash(hash) => {
+                Sum::from_iter([hash.fields.0.0.sum().value(), hash.deadlines.sum().value()])
+            }
         }
     }
 
@@ -155,6 +163,7 @@ impl Collection {
     /// What OBJECT ENCODING returns: Redis' name for the nearest representation.
     pub(super) fn encoding(&self) -> &'static str {
         match self.form() {
+            Form::PackedHash if matches!(self, Collection::ExpiringHash(_)) => "listpackex",
             // An element of a listpack has a second length, at its end.
             Form::List if self.bytes() + self.len() > LISTPACK_BYTES_MAX => "quicklist",
             Form::List | Form::PackedHash | Form::PackedSet | Form::PackedSortedSet => "listpack",
@@ -165,10 +174,11 @@ impl Collection {
         }
     }
 
-    /// The number of fields, elements, members or entries.
+    /// The number of fields, elements, members or entries. It includes expired fields.
     pub(super) fn len(&self) -> usize {
         match self {
             Collection::Hash(hash) => hash.len(),
+            Collection::ExpiringHash(hash) => hash.fields.len(),
             Collection::List(list) => list.len(),
             Collection::Set(set) => set.len(),
             Collection::SortedSet(set) => set.len(),
@@ -187,15 +197,22 @@ impl Collection {
             Collection::Hash(hash) => hash.0.0.bytes(),
             Collection::List(list) => list.0.bytes(),
             Collection::Set(set) => set.table.0.bytes(),
-            Collection::SortedSet(SortedSet(Members::Packed(packed))) => packed.bytes(),
-            Collection::SortedSet(SortedSet(Members::Trees(trees))) => trees.by_score.bytes(),
+            Collection::SortedSet(set) => set.bytes(),
+            Collection::ExpiringHash(hash) => hash.fields.0.0.bytes() + hash.deadlines.bytes(),
             Collection::Stream(stream) => stream.bytes(),
         }
     }
 
-    /// What a stream takes in memory beyond `bytes`, or else 0. The same on all servers.
-    pub(super) fn stream_overhead_bytes(&self) -> usize {
-        if let Collection::Stream(it) = self { it.memory_bytes() - it.bytes() } else { 0 }
+    /// What a stream or the deadlines of fields take in memory beyond `bytes`, or else 0. The same
+    /// on all servers.
+    pub(super) fn overhead_bytes(&self) -> usize {
+        match self {
+            Collection::Stream(it) => it.memory_bytes() - it.bytes(),
+            Collection::ExpiringHash(it) => {
+                EXPIRING_HASH_BYTES + it.deadlines.len() * FIELD_DEADLINE_BYTES
+            }
+            _ => 0,
+        }
     }
 
     /// The memory that it takes on this server, in constant time. No outcome may depend on it.
@@ -204,9 +221,9 @@ impl Collection {
             Collection::Hash(hash) => hash.0.0.memory_bytes(),
             Collection::List(list) => list.0.memory_bytes(),
             Collection::Set(set) => set.table.0.memory_bytes(),
-            Collection::SortedSet(SortedSet(Members::Packed(packed))) => packed.memory_bytes(),
-            Collection::SortedSet(SortedSet(Members::Trees(trees))) => {
-                2 * trees.by_score.memory_bytes() + trees.by_score.long_memory_bytes()
+            Collection::SortedSet(set) => set.memory_bytes(),
+            Collection::ExpiringHash(hash) => {
+                EXPIRING_HASH_BYTES + hash.fields.0.0.memory_bytes() + hash.deadlines.memory_bytes()
             }
             Collection::Stream(stream) => stream.memory_bytes(),
         }
@@ -230,9 +247,14 @@ impl Collection {
             Collection::Hash(hash) => hash.0.0.defragment(from.position, work_bytes),
             Collection::List(list) => list.0.defragment(from.position, work_bytes),
             Collection::Set(set) => set.table.0.defragment(from.position, work_bytes),
-            Collection::SortedSet(SortedSet(Members::Packed(it))) => it.defragment(work_bytes),
-            Collection::SortedSet(SortedSet(Members::Trees(trees))) => {
-                Arc::get_mut(trees)?.defragment(from.position, work_bytes)
+            Collection::SortedSet(set) => set.defragment(from.position, work_bytes),
+            // The positions after those of the fields are in the deadlines.
+            Collection::ExpiringHash(hash) => {
+                let ExpiringHash { fields, deadlines } = Arc::get_mut(hash)?;
+                match from.position.checked_sub(fields.len()) {
+                    None => fields.0.0.defragment(from.position, work_bytes).or(Some(fields.len())),
+                    Some(at) => Some(fields.len() + deadlines.defragment(at, work_bytes)?),
+                }
             }
             Collection::Stream(stream) => {
                 let last_block = Some(stream.defragment(from.last_block, work_bytes)?);

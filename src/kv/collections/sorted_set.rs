@@ -184,6 +184,34 @@ impl SortedSet {
         }
     }
 
+    pub(super) fn sum(&self) -> Sum {
+        match &self.0 {
+            Members::Packed(packed) => packed.sum(),
+            Members::Trees(trees) => trees.sum,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        match &self.0 {
+            Members::Packed(packed) => packed.bytes(),
+            Members::Trees(trees) => trees.by_score.bytes(),
+        }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        match &self.0 {
+            Members::Packed(packed) => packed.memory_bytes(),
+            Members::Trees(it) => 2 * it.by_score.memory_bytes() + it.by_score.long_memory_bytes(),
+        }
+    }
+
+    pub(super) fn defragment(&mut self, position: usize, work_bytes: &mut usize) -> Option<usize> {
+        match &mut self.0 {
+            Members::Packed(packed) => packed.defragment(work_bytes),
+            Members::Trees(trees) => Arc::get_mut(trees)?.defragment(position, work_bytes),
+        }
+    }
+
     fn unpack(&mut self) {
         if let Members::Packed(packed) = &self.0 {
             self.0 = Members::Trees(Arc::new(Trees::collect(packed.iter())));

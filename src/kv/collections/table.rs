@@ -4,6 +4,7 @@
 //! it becomes a tree sorted by the hashes of the names, and stays one. Unlike the order of a hash
 //! table, this order does not change as the table grows, so a hash can serve as a SCAN cursor.
 
+use super::Form;
 use super::sequence::{
     Entry, INLINE_BYTES_MAX, Iter, Layout, Packed, Sequence, Text, Tree, digest,
 };
@@ -25,6 +26,10 @@ impl Default for Hash {
 impl Hash {
     pub(in crate::kv) fn len(&self) -> usize {
         self.0.0.len()
+    }
+
+    pub(super) fn form(&self) -> Form {
+        if self.0.0.tree().is_some() { Form::Hash } else { Form::PackedHash }
     }
 
     pub(in crate::kv) fn get(&self, field: &[u8]) -> Option<Slice<'_>> {

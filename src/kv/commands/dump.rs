@@ -13,6 +13,7 @@ use super::support::{
     commands,
 };
 use crate::kv::bytes::{Bytes, parse_integer};
+use crate::kv::cluster::since;
 use crate::kv::collections::{Collection, Stream, StreamId};
 use crate::kv::rdb::{self, Allowance};
 use crate::kv::reply::{InvalidRequest, Reply};
@@ -60,9 +61,13 @@ fn dump(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
         Value::Collection(it @ (Collection::Hash(_) | Collection::SortedSet(_))) => {
             charge_for_encoding(budget, 2 * it.len(), it.bytes())
         }
+        Value::Collection(it @ Collection::ExpiringHash(_)) => {
+            budget.charge(Step::LookUp, it.len())?;
+            charge_for_encoding(budget, 3 * it.len(), it.bytes())
+        }
         Value::Collection(it) => charge_for_encoding(budget, it.len(), it.bytes()),
     }?;
-    Ok(Reply::Value(rdb::encode_dump(&value.to_rdb()).into()))
+    Ok(Reply::Value(rdb::encode_dump(&value.to_rdb(reader.store.clock())).into()))
 }
 
 /// The items are copied one by one before they are encoded, so they count like those of a reply.
@@ -137,7 +142,7 @@ fn restore(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
         return Err(Failure::with_code("BUSYKEY Target key name already exists."));
     }
     let lifetime = lifetime(writer.reader(), ttl, is_absolute)?;
-    let value = decode(writer.budget, payload)?;
+    let value = decode(writer.reader(), payload)?;
     let deadline = match lifetime {
         Lifetime::Persistent => None,
         Lifetime::Until(deadline) => Some(deadline),
@@ -146,7 +151,11 @@ fn restore(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
             return Ok(Reply::Ok);
         }
     };
-    let built = build::build(value, writer.budget, writer.value_bytes_max)?;
+    let built = build::build(value, writer.reader(), writer.value_bytes_max)?;
+    if matches!(&built, Built::Collection(it) if it.is_void()) {
+        writer.delete(key); // all its fields have expired
+        return Ok(Reply::Ok);
+    }
     let (store, entry) = writer.select(writer.database);
     store.notify_replaced(entry, key);
     match built {
@@ -170,11 +179,15 @@ fn lifetime(reader: Reader<'_>, ttl: &[u8], is_absolute: bool) -> Result<Lifetim
 }
 
 /// Decodes a payload within what is left of the budget, and charges for that even if it fails.
-fn decode(budget: &Budget, payload: &Bytes) -> Result<rdb::Value, Failure> {
+fn decode(
+    Reader { budget, version, .. }: Reader<'_>,
+    payload: &Bytes,
+) -> Result<rdb::Value, Failure> {
     budget.charge(Step::CopyBlock, payload.len() / BLOCK_BYTES)?;
     let work = budget.work_left();
     let bytes_max = budget.memory_left().min(work.saturating_mul(DECODED_BYTES_PER_VISIT));
     let mut allowance = Allowance::new(bytes_max).with_items_max(work / DECODED_ITEM_VISITS);
+    allowance.refuses_field_deadlines = version < since::FIELD_DEADLINES;
     let decoded = rdb::decode_dump(payload, &mut allowance);
     // If the allowance was exceeded, one of these fails, with the name of the right limit.
     let (bytes, items) = (allowance.requested_bytes(), allowance.requested_items());

@@ -2,7 +2,7 @@
 //!
 //! No server consults its own clock to decide whether a key exists. The leader timestamps each
 //! entry, and a relative deadline counts from the highest timestamp applied, including that of its
-//! own entry. An absolute one refers to the replicated time of day (`store/clock.rs`). So every
+//! own entry. An absolute one refers to the replicated time of day (`clock.rs`). So every
 //! server expires the same keys at the same entry, whatever its clock says.
 //!
 //! Seconds become milliseconds when a command is parsed, but a relative time stays relative.
@@ -73,7 +73,7 @@ const RELATIVE_MS_MAX: i64 = i64::MAX - (1 << 43);
 
 /// A deadline resolved against the current log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lifetime {
+pub(in crate::kv::commands) enum Lifetime {
     Persistent,
     /// The key expires at this time, in the future.
     Until(StoredDeadline),

@@ -1,12 +1,14 @@
 //! The commands of hashes: maps from fields to values.
 
+pub(super) mod deadlines;
+
 use super::support::float::Extended;
 use super::support::random::Sample;
 use super::support::{
-    Arguments, CommandRow, Executed, Failure, Reader, Writer, commands, flag, integer, length, scan,
+    Arguments, CommandRow, Executed, Failure, Reader, Step, Writer, commands, flag, integer, scan,
 };
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
-use crate::kv::collections::Hash;
+use crate::kv::collections::Fields;
 use crate::kv::reply::Reply;
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
@@ -42,7 +44,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "HEXISTS" "key field", exactly(2), Read(exists),
         [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
         "returns 1 if the field exists, otherwise 0";
-    "HLEN" "key", exactly(1), Read(length::<Hash>),
+    "HLEN" "key", exactly(1), Read(length),
         [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of fields";
     "HSTRLEN" "key field", exactly(2), Read(value_length),
@@ -67,15 +69,39 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (pairs, []) = arguments.rest().as_chunks::<2>() else {
         return Err(Failure::arity(arguments.command()));
     };
-    let set =
-        |hash: &mut Hash| pairs.iter().filter(|[field, value]| hash.insert(field, value)).count();
-    writer.write_as("hset", key, set).map(integer)
+    let mut added = 0;
+    writer.update_hash(key, |hash| {
+        added = pairs.iter().filter(|[field, value]| hash.insert(field, value)).count();
+        &["hset"]
+    })?;
+    Ok(integer(added))
 }
 
 fn set_if_absent(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, field, value) = (arguments.word()?, arguments.word()?, arguments.word()?);
-    let add = |hash: &mut Hash| (hash.get(field).is_none() && hash.insert(field, value)).into();
-    writer.update_as("hset", key, add).map(integer)
+    let mut is_added = false;
+    writer.update_hash(key, |hash| {
+        is_added = hash.view().get(field).is_none() && hash.insert(field, value);
+        event_if(is_added, &["hset"])
+    })?;
+    Ok(flag(is_added))
+}
+
+fn event_if(is_changed: bool, events: &'static [&'static str]) -> &'static [&'static str] {
+    if is_changed { events } else { &[] }
+}
+
+fn length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+    Ok(integer(reader.hash(arguments.word()?)?.map_or(0, Fields::len)))
+}
+
+/// The hash at a key, for a command that steps through it and so may pass expired fields.
+fn to_iterate<'a>(reader: Reader<'a>, key: &[u8]) -> Result<Option<Fields<'a>>, Failure> {
+    let hash = reader.hash(key)?;
+    if let Some(hash) = hash.filter(|it| it.expired > 0) {
+        reader.budget.charge(Step::Sample, hash.len() + hash.expired)?;
+    }
+    Ok(hash)
 }
 
 fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -83,13 +109,13 @@ fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 }
 
 fn get_many(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let hash = reader.get::<Hash>(arguments.word()?)?;
+    let hash = reader.hash(arguments.word()?)?;
     let get = |field: &Bytes| reader.budget.optional(hash.and_then(|hash| hash.get(field)));
     arguments.rest().iter().map(get).collect::<Result<_, _>>().map(Reply::List)
 }
 
 fn get_all(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let pairs = reader.get::<Hash>(arguments.word()?)?.into_iter().flat_map(Hash::iter);
+    let pairs = to_iterate(reader, arguments.word()?)?.into_iter().flat_map(Fields::iter);
     Ok(Reply::Map(reader.budget.pairs(pairs)?))
 }
 
@@ -99,14 +125,18 @@ fn list(
     mut arguments: Arguments<'_>,
     part: for<'a> fn((Slice<'a>, Slice<'a>)) -> Slice<'a>,
 ) -> Executed {
-    let pairs = reader.get::<Hash>(arguments.word()?)?.into_iter().flat_map(Hash::iter);
+    let pairs = to_iterate(reader, arguments.word()?)?.into_iter().flat_map(Fields::iter);
     reader.budget.values(pairs.map(part)).map(Reply::List)
 }
 
 fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, fields) = (arguments.word()?, arguments.rest());
-    let delete = |hash: &mut Hash| fields.iter().filter(|field| hash.remove(field)).count();
-    writer.update_as("hdel", key, delete).map(integer)
+    let mut removed = 0;
+    writer.update_hash(key, |hash| {
+        removed = fields.iter().filter(|field| hash.remove(field)).count();
+        event_if(removed > 0, &["hdel"])
+    })?;
+    Ok(integer(removed))
 }
 
 fn exists(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
@@ -124,8 +154,9 @@ fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
     let current = current.ok_or_else(|| Failure::new("hash value is not an integer"))?;
     let sum = current.checked_add(delta).ok_or(Failure::Error(Reply::overflow()))?;
     let text = sum.to_string();
-    writer.write_as(arguments.command(), key, |hash: &mut Hash| {
-        hash.insert(field, text.as_bytes())
+    writer.update_hash(key, |hash| {
+        hash.replace(field, text.as_bytes());
+        &["hincrby"]
     })?;
     Ok(Reply::Integer(sum))
 }
@@ -143,20 +174,23 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     };
     let current = value_of(writer.reader(), key, field)?.map(parse).transpose()?;
     let sum = delta.add_to(current, writer.budget)?;
-    writer.write_as(arguments.command(), key, |hash: &mut Hash| hash.insert(field, &sum))?;
+    writer.update_hash(key, |hash| {
+        hash.replace(field, &sum);
+        &["hincrbyfloat"]
+    })?;
     Ok(Reply::Value(sum))
 }
 
-fn random_fields(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
+fn random_fields<'a>(reader: Reader<'a>, mut arguments: Arguments<'_>) -> Executed {
     let (key, budget) = (arguments.word()?, reader.budget);
     if arguments.rest().is_empty() {
-        let hash = reader.get::<Hash>(key)?;
-        return budget.optional(hash.map(|hash| hash.nth(reader.random.below(hash.len())).0));
+        let choose = |hash: Fields<'a>| hash.by_position()(reader.random.below(hash.len())).0;
+        return budget.optional(to_iterate(reader, key)?.map(choose));
     }
     let sample = Sample::parse(arguments, Some("WITHVALUES"))?;
-    let Some(hash) = reader.get::<Hash>(key)? else { return Ok(Reply::List(Vec::new())) };
+    let Some(hash) = to_iterate(reader, key)? else { return Ok(Reply::List(Vec::new())) };
     let positions = sample.positions(hash.len(), reader.random, budget)?;
-    let pairs = positions.into_iter().map(|position| hash.nth(position));
+    let pairs = positions.into_iter().map(hash.by_position());
     Ok(match sample.with_values {
         true => Reply::Pairs(budget.pairs(pairs)?),
         false => Reply::List(budget.values(pairs.map(|(field, _)| field))?),
@@ -165,7 +199,7 @@ fn random_fields(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 
 fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
-    let Some(hash) = reader.get::<Hash>(key)? else { return Ok(scan::empty_page()) };
+    let Some(hash) = to_iterate(reader, key)? else { return Ok(scan::empty_page()) };
     scan::page(arguments, reader, hash.scan(cursor), |it| Some(reader.budget.value(it)))
 }
 
@@ -174,5 +208,5 @@ fn value_of<'a>(
     key: &[u8],
     field: &[u8],
 ) -> Result<Option<Slice<'a>>, Failure> {
-    Ok(reader.get::<Hash>(key)?.and_then(|hash| hash.get(field)))
+    Ok(reader.hash(key)?.and_then(|hash| hash.get(field)))
 }

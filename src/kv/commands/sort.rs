@@ -12,7 +12,7 @@ use super::support::{
     integer, is, stored_bytes,
 };
 use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::collections::{Collection, List, Member};
+use crate::kv::collections::{Collection, Fields, List, Member};
 use crate::kv::reply::Reply;
 use crate::kv::request::Call;
 use crate::kv::store::{Store, Value};
@@ -143,7 +143,12 @@ fn results<'a>(
 ) -> Result<Vec<Option<Member<'a>>>, Failure> {
     let collection = match reader.value(key) {
         None => return Ok(Vec::new()),
-        Some(Value::Collection(Collection::Hash(_) | Collection::Stream(_)) | Value::String(_)) => {
+        Some(
+            Value::Collection(
+                Collection::Hash(_) | Collection::ExpiringHash(_) | Collection::Stream(_),
+            )
+            | Value::String(_),
+        ) => {
             return Err(Failure::wrong_type());
         }
         Some(Value::Collection(collection)) => collection,
@@ -189,7 +194,7 @@ fn elements<'a>(
         Collection::List(list) => list.range(positions).map(Member::from).collect(),
         Collection::SortedSet(set) => set.range(positions).map(|(member, _)| member).collect(),
         Collection::Set(set) => positions.map(|position| set.nth(position)).collect(),
-        Collection::Hash(_) | Collection::Stream(_) => Vec::new(),
+        Collection::Hash(_) | Collection::ExpiringHash(_) | Collection::Stream(_) => Vec::new(),
     })
 }
 
@@ -245,8 +250,9 @@ fn look_up<'a>(
     let suffix = &rest[..arrow.unwrap_or(rest.len())];
     Ok(match (reader.value(&[prefix, &element, suffix].concat()), arrow) {
         (Some(Value::String(value)), None) => Some(reader.budget.join(value)?.into()),
-        (Some(Value::Collection(Collection::Hash(hash))), Some(at)) => {
-            hash.get(&rest[at + 2..]).map(Member::from)
+        (Some(Value::Collection(collection)), Some(at)) => {
+            let hash = Fields::of(collection, reader.store.clock());
+            hash.and_then(|hash| hash.get(&rest[at + 2..])).map(Member::from)
         }
         _ => None,
     })

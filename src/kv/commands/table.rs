@@ -15,6 +15,7 @@ use crate::kv::request::{Action, Call, Complexity};
 
 const FILES: &[&[CommandRow]] = &[
     hash::COMMANDS,
+    hash::deadlines::COMMANDS,
     list::COMMANDS,
     set::COMMANDS,
     sorted_set::COMMANDS,

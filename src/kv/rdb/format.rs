@@ -12,6 +12,8 @@ pub(super) const VERSION_9: u16 = 9;
 pub(super) const VERSION_10: u16 = 10;
 /// Redis 7.2, which added the time at which a consumer was last active.
 pub(super) const VERSION_11: u16 = 11;
+/// Redis 7.4, which added the deadlines of fields.
+pub(super) const VERSION_12: u16 = 12;
 
 /// Redis and Valkey share the versions up to 11. After that, a number may have two meanings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

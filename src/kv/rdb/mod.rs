@@ -32,7 +32,7 @@ mod value;
 pub use decode::Allowance;
 pub use dump::{decode_dump, encode_dump, expanded_bytes_max};
 pub use file::{Item, Reader, Writer, is_rdb};
-pub use value::{Consumer, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};
+pub use value::{Consumer, Field, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};
 
 /// Why a file or a payload was not decoded.
 #[derive(Debug, thiserror::Error)]

@@ -24,7 +24,16 @@ pub enum Value {
     SortedSet(Vec<(Vec<u8>, f64)>),
     /// Fields with their values.
     Hash(Vec<(Vec<u8>, Vec<u8>)>),
+    /// At least one field has a deadline.
+    ExpiringHash(Vec<Field>),
     Stream(Stream),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Field {
+    pub name: Vec<u8>,
+    pub value: Vec<u8>,
+    pub expires_at_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -79,6 +88,15 @@ pub struct Pending {
 type Validation = Result<(), &'static str>;
 
 impl Value {
+    /// The hash with these fields.
+    pub fn of_fields(fields: impl IntoIterator<Item = Field>) -> Value {
+        let fields = Vec::from_iter(fields);
+        match fields.iter().any(|it| it.expires_at_ms.is_some()) {
+            true => Value::ExpiringHash(fields),
+            false => Value::Hash(fields.into_iter().map(|it| (it.name, it.value)).collect()),
+        }
+    }
+
     /// What TYPE returns.
     pub fn type_name(&self) -> &'static str {
         match self {
@@ -86,7 +104,7 @@ impl Value {
             Value::List(_) => "list",
             Value::Set(_) => "set",
             Value::SortedSet(_) => "zset",
-            Value::Hash(_) => "hash",
+            Value::Hash(_) | Value::ExpiringHash(_) => "hash",
             Value::Stream(_) => "stream",
         }
     }
@@ -98,6 +116,7 @@ impl Value {
             Value::Set(members) => members.sort_unstable(),
             Value::SortedSet(members) => members.sort_unstable_by(|a, b| a.0.cmp(&b.0)),
             Value::Hash(fields) => fields.sort_unstable(),
+            Value::ExpiringHash(fields) => fields.sort_unstable(),
             Value::Stream(stream) => {
                 stream.groups.sort_unstable_by(|a, b| a.name.cmp(&b.name));
                 for group in &mut stream.groups {
@@ -125,6 +144,7 @@ impl Value {
             Value::List(elements) | Value::Set(elements) => elements.is_empty(),
             Value::SortedSet(members) => members.is_empty(),
             Value::Hash(fields) => fields.is_empty(),
+            Value::ExpiringHash(fields) => fields.is_empty(),
         }
     }
 
@@ -140,6 +160,7 @@ impl Value {
                 distinct(members, |it| &it.0).map(drop).ok_or(TWICE)
             }
             Value::Hash(fields) => distinct(fields, |it| &it.0).map(drop).ok_or(TWICE),
+            Value::ExpiringHash(fields) => distinct(fields, |it| &it.name).map(drop).ok_or(TWICE),
             Value::Stream(stream) => stream.validate(),
         }
     }

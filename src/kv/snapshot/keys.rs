@@ -85,12 +85,16 @@ impl Keys {
             LoadedValue::Patched(it) => HashedValue::Patched(it),
             LoadedValue::Collection(it) => HashedValue::Collection(it.state_hash()),
         };
+        let clock = self.store.clock();
+        let is_emptied = matches!(&value,
+            LoadedValue::Collection(Collection::ExpiringHash(it)) if it.has_expired(clock));
         if self.pass(key, hashed, version, deadline)?
+            && !is_emptied
             && let Destination::Records(records) = &mut self.destination
         {
             let unix_ms = |at| self.store.clock().expire_time_ms(at, version).cast_signed();
             // Another store has no lease to end the key, so the key expires when its lease would.
-            let (clock, leases) = (self.store.clock(), &self.leases);
+            let leases = &self.leases;
             let lease = self.store.leased().get(key).and_then(|id| leases.get(id));
             let lease_end = lease.map(|lease| {
                 let remaining_ms = leases.remaining_ms(lease, clock.log_ms);
@@ -104,7 +108,7 @@ impl Keys {
                     LoadedValue::String(it) | LoadedValue::Patched(it) => {
                         rdb::Value::String(it.to_vec())
                     }
-                    LoadedValue::Collection(it) => it.to_rdb(),
+                    LoadedValue::Collection(it) => it.to_rdb(clock),
                 },
             });
         }

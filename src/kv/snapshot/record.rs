@@ -135,6 +135,11 @@ pub(in crate::kv) enum Record<'a> {
     Limits(MemberLimits),
     Leases(LeasePart),
     PeerSecret(PeerSecret),
+    ExpiringField {
+        name: ByteSlice<'a>,
+        value: ByteSlice<'a>,
+        deadline: u64,
+    },
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.
@@ -155,6 +160,9 @@ impl<'a> Record<'a> {
             Element::Field(name, value) => {
                 Record::Field { name: ByteSlice(name), value: ByteSlice(value) }
             }
+            Element::ExpiringField(name, value, deadline) => {
+                Record::ExpiringField { name: ByteSlice(name), value: ByteSlice(value), deadline }
+            }
             Element::Scored(member, score) => {
                 Record::Scored { member: ByteSlice(member), score: score.to_le_bytes() }
             }
@@ -166,6 +174,9 @@ impl<'a> Record<'a> {
         match *self {
             Record::Element(element) => Some(Element::Plain(element.0)),
             Record::Field { name, value } => Some(Element::Field(name.0, value.0)),
+            Record::ExpiringField { name, value, deadline } => {
+                Some(Element::ExpiringField(name.0, value.0, deadline))
+            }
             Record::Scored { member, score } => {
                 Some(Element::Scored(member.0, f64::from_le_bytes(score)))
             }

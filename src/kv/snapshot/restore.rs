@@ -170,6 +170,10 @@ impl Restore {
     }
 
     fn record(&mut self, record: Record<'_>) -> Validation {
+        if let Record::ExpiringField { deadline, .. } = record {
+            ensure(self.cluster.version() >= since::FIELD_DEADLINES, "a record is too new")?;
+            self.keys.store.check_deadline(Some(deadline.into()))?;
+        }
         if let Some(element) = record.as_element() {
             return self.keys.element(element);
         }

@@ -29,7 +29,7 @@ pub(in crate::kv) struct Databases {
     pub(in crate::kv) script_time_us: u64,
     /// Counts the reads on this server, to seed their random choices.
     reads: Tally,
-    /// How many expired keys the last entry has removed at its start.
+    /// How many keys expiry has removed or changed at the start of the last entry.
     last_expired: Tally,
     pub(in crate::kv) scripts: ScriptTable,
     pub(in crate::kv) channels: Channels,
@@ -128,7 +128,7 @@ impl Databases {
         if version < since::FULL_NOMINAL_SIZE {
             return bytes;
         }
-        let streams: u64 = self.iter().map(|(_, store)| store.totals.stream_overhead_bytes).sum();
+        let streams: u64 = self.iter().map(|(_, store)| store.totals.overhead_bytes).sum();
         bytes + streams + self.shared_bytes()
     }
 
@@ -181,12 +181,13 @@ impl Databases {
         entry.notifications = self.notifications;
         let turn = if self.used.len() == 1 { 0 } else { entry.index % self.used.len() as u64 };
         let (later, sooner) = self.used.split_at_mut(turn as usize);
-        let mut removed = 0;
+        let (mut removed, mut changed) = (0, 0);
         for (database, store) in sooner.iter_mut().chain(later) {
             entry.database = *database;
-            removed += store.advance(entry, timestamp_ms, removed_max - removed);
+            let (its_removed, keys) = store.advance(entry, timestamp_ms, removed_max - removed);
+            (removed, changed) = (removed + its_removed, changed + keys);
         }
-        self.last_expired.0 = removed as u64;
+        self.last_expired.0 = changed as u64;
         entry.database = Database::FIRST;
         self.unused.clock = self.first().clock;
         if !self.scripts.by_digest.is_empty() {
@@ -220,7 +221,7 @@ impl Databases {
 
     /// The earliest deadline of any key in memory, expired keys included, in log time.
     pub(in crate::kv) fn next_deadline_ms(&self) -> Option<u64> {
-        let expiring = self.iter().filter(|(_, store)| store.expiring() > 0);
+        let expiring = self.iter().filter(|(_, store)| store.has_deadlines());
         expiring.filter_map(|(_, store)| store.next_deadline_ms()).min()
     }
 

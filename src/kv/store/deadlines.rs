@@ -2,26 +2,32 @@
 
 use std::ops::RangeInclusive;
 
-use super::clock::Clock;
-use super::clock::StoredDeadline::{self, LogTime, TimeOfDay};
 use super::table::RowNumber;
 use super::{Class, EntryContext, Store};
 use crate::kv::bytes::Slice;
+use crate::kv::clock::Clock;
+use crate::kv::clock::StoredDeadline::{self, LogTime, TimeOfDay};
 
 impl Store {
-    /// The earliest deadline of any key in memory, expired keys included, in log time.
+    /// The earliest deadline of any key or field in memory, expired ones included, in log time.
     pub fn next_deadline_ms(&self) -> Option<u64> {
-        self.first_deadlines().map(|(deadline, _)| self.clock.to_log_ms(deadline)).min()
+        let of_keys = self.first_deadlines().map(|(deadline, _)| deadline);
+        let deadlines = of_keys.chain(self.totals.expiring_hashes.first_deadlines());
+        deadlines.map(|deadline| self.clock.to_log_ms(deadline)).min()
     }
 
-    /// The keys that exist, but will have expired at the clock reading `later`.
+    /// The keys that exist, but will have expired at the clock reading `later`, and the hashes
+    /// with a field that will.
     pub(in crate::kv) fn due_until(&self, later: Clock) -> impl Iterator<Item = Slice<'_>> {
-        self.clock.due_until(later).flat_map(|due| self.keys_due_in(due))
+        let hashes = self.totals.expiring_hashes.due(move |at| later.has_reached(at));
+        let keys = self.clock.due_until(later).flat_map(|due| self.keys_due_in(due));
+        keys.chain(hashes.map(Slice::Shared))
     }
 
-    /// The keys that exist and have an absolute deadline.
+    /// The keys that exist and have an absolute deadline, for themselves or for a field.
     pub(in crate::kv) fn due_by_time_of_day(&self) -> impl Iterator<Item = Slice<'_>> {
-        self.keys_due_in(self.clock.future_times_of_day())
+        let hashes = self.totals.expiring_hashes.due(StoredDeadline::is_time_of_day);
+        self.keys_due_in(self.clock.future_times_of_day()).chain(hashes.map(Slice::Shared))
     }
 
     fn keys_due_in(&self, due: RangeInclusive<StoredDeadline>) -> impl Iterator<Item = Slice<'_>> {
@@ -48,8 +54,8 @@ impl Store {
         removed
     }
 
-    /// Steps the time of day. Before a step back, all keys that it has expired are removed, or they
-    /// would exist again.
+    /// Steps the time of day. Before a step back, all keys and fields that it has expired are
+    /// removed, or they would exist again.
     pub(in crate::kv) fn set_time_offset(&mut self, entry: &mut EntryContext<'_>, offset_ms: i64) {
         let offset_since = self.clock.offset_since.or(Some(entry.index));
         let clock = Clock { offset_ms: Some(offset_ms), offset_since, ..self.clock };
@@ -58,6 +64,9 @@ impl Store {
             && self.clock.has_reached(deadline)
         {
             self.remove_expired(entry, row);
+        }
+        if clock.unix_ms() < self.clock.unix_ms() {
+            self.expire_fields(entry, usize::MAX);
         }
         self.set_clock(clock);
     }

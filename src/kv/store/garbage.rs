@@ -8,6 +8,7 @@ use std::hash::{Hash, Hasher};
 use std::mem;
 
 use super::Store;
+use super::field_deadlines::FieldIndex;
 use super::table::Table;
 use super::tombstones::Tombstones;
 use crate::kv::collections::Collection;
@@ -25,7 +26,7 @@ pub struct Garbage(pub(super) Vec<Item>);
 pub(super) enum Item {
     Collection(Collection),
     /// The contents of a store, with the average memory of a row.
-    Store(Box<(Table, Tombstones)>, u64),
+    Store(Box<(Table, Tombstones, FieldIndex)>, u64),
 }
 
 impl Item {
@@ -95,7 +96,8 @@ impl Store {
         self.expired = 0;
         if totals.memory_bytes.0 >= GARBAGE_BYTES_MIN {
             let row_bytes = totals.memory_bytes.0 / table.len().max(1) as u64;
-            self.garbage.0.push(Item::Store(Box::new((table, tombstones)), row_bytes));
+            let contents = Box::new((table, tombstones, totals.expiring_hashes));
+            self.garbage.0.push(Item::Store(contents, row_bytes));
         }
     }
 

@@ -7,13 +7,13 @@
 //! surviving value would keep the whole buffer alive after its neighbours were overwritten, and
 //! memory use would creep up to many times the size of the data.
 
-use super::clock::{Clock, StoredDeadline};
 use super::leases::{LeasePart, LeasedKeys, Leases};
 use super::table::{
     Large, NewValue, RowHeader, RowNumber, collection_digest, finish_hash, pair_digest,
 };
 use super::{COPIED_STRING_BYTES_MAX, HeldPop, PatchedString, PopId, PopOrigin, Store, Tombstones};
 use crate::kv::bytes::Bytes;
+use crate::kv::clock::{Clock, StoredDeadline};
 use crate::kv::collections::Collection;
 use crate::kv::validate::{Validation, ensure};
 
@@ -170,7 +170,7 @@ impl Loader {
         Ok(store)
     }
 
-    fn check_deadline(&self, deadline: Option<StoredDeadline>) -> Validation {
+    pub(in crate::kv) fn check_deadline(&self, deadline: Option<StoredDeadline>) -> Validation {
         let has_offset = self.store.clock.offset_ms.is_some();
         // 0 was never in the future.
         let is_time = |at: StoredDeadline| at.ms() > 0 && (has_offset || !at.is_time_of_day());

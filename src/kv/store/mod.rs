@@ -17,9 +17,9 @@
 mod change;
 mod channels;
 mod checkpoint;
-mod clock;
 mod databases;
 mod deadlines;
+mod field_deadlines;
 mod garbage;
 mod held_pops;
 mod key;
@@ -45,18 +45,19 @@ mod tests;
 use super::bytes::{Bytes, Slice};
 use super::collections::Collection;
 use super::digest::Sum;
+use field_deadlines::FieldIndex;
 use key::Key;
 use table::{NewValue, PACKED_STRING_BYTES_MAX, Row, RowHeader, RowNumber, Table, pair_digest};
 use tally::Tally;
 use tombstones::Tombstones;
 
+pub(super) use super::clock::{Clock, StoredDeadline};
 pub(super) use change::EntryContext;
 pub use change::{Change, Effect, Event};
 pub(super) use channels::Subscribers;
 pub use channels::SubscriptionChange;
 pub(crate) use channels::{Channels, Host, Subscription, SubscriptionKind};
 pub(super) use checkpoint::Checkpoint;
-pub(super) use clock::{Clock, StoredDeadline};
 pub(super) use databases::Databases;
 pub use garbage::Garbage;
 pub(super) use held_pops::PopOrigin;
@@ -220,8 +221,13 @@ impl Store {
     }
 
     /// Starts an entry: advances log time, then removes some expired keys and old tombstones.
-    /// Returns how many keys it has removed.
-    fn advance(&mut self, entry: &mut EntryContext<'_>, now_ms: u64, removed_max: usize) -> usize {
+    /// Returns how many keys and fields it has removed, and how many keys that has changed.
+    fn advance(
+        &mut self,
+        entry: &mut EntryContext<'_>,
+        now_ms: u64,
+        removed_max: usize,
+    ) -> (usize, usize) {
         if self.has_garbage() {
             self.garbage = Garbage::default();
         }
@@ -234,7 +240,11 @@ impl Store {
         if !self.tombstones.by_index.is_empty() {
             self.tombstones.prune(entry.index);
         }
-        removed
+        if self.totals.expiring_hashes.is_empty() {
+            return (removed, removed);
+        }
+        let (fields, hashes) = self.expire_fields(entry, removed_max - removed);
+        (removed + fields, removed + hashes)
     }
 
     /// Records a removed key, which was last written or deleted at `index`.
@@ -345,8 +355,8 @@ impl Store {
         assert!(!self.has_passed(deadline), "a key never gets a deadline in the past");
         let old = self.table.get(row);
         self.totals.subtract(&old);
-        if self.has_passed(old.found.deadline) {
-            self.expired -= 1;
+        if self.unless_expired(old.found).is_none() {
+            self.expired -= usize::from(self.has_passed(old.found.deadline));
             entry.record_change(old.key.to_bytes(), None); // expired, and not yet removed
             entry.notify(Class::Expired, "expired", &old.key);
             entry.notify(Class::New, "new", &old.key);
@@ -370,7 +380,8 @@ impl Store {
     }
 
     fn unless_expired<'a>(&self, found: Found<'a>) -> Option<Found<'a>> {
-        (!self.has_passed(found.deadline)).then_some(found)
+        let is_emptied = found.value.expiring_hash().is_some_and(|it| it.has_expired(self.clock));
+        (!is_emptied && !self.has_passed(found.deadline)).then_some(found)
     }
 
     fn has_passed(&self, deadline: Option<StoredDeadline>) -> bool {
@@ -378,7 +389,7 @@ impl Store {
     }
 }
 
-/// Sums over all rows. A write subtracts the old row and adds the new one.
+/// Sums over all rows, and an index of some. A write subtracts the old row and adds the new one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Totals {
     hashes: Sum,
@@ -386,9 +397,10 @@ struct Totals {
     bytes: u64,
     /// The number of elements in collections.
     elements: u64,
-    /// What streams take beyond their size.
-    stream_overhead_bytes: u64,
+    /// See [`Collection::overhead_bytes`].
+    overhead_bytes: u64,
     memory_bytes: Tally,
+    expiring_hashes: FieldIndex,
 }
 
 impl Totals {
@@ -398,7 +410,10 @@ impl Totals {
         self.bytes += row.bytes();
         if let Value::Collection(collection) = row.found.value {
             self.elements += collection.len() as u64;
-            self.stream_overhead_bytes += collection.stream_overhead_bytes() as u64;
+            self.overhead_bytes += collection.overhead_bytes() as u64;
+            if let Collection::ExpiringHash(hash) = collection {
+                self.expiring_hashes.add(row, hash);
+            }
         }
         self.memory_bytes.0 += row.memory_bytes();
     }
@@ -409,7 +424,10 @@ impl Totals {
         self.bytes -= row.bytes();
         if let Value::Collection(collection) = row.found.value {
             self.elements -= collection.len() as u64;
-            self.stream_overhead_bytes -= collection.stream_overhead_bytes() as u64;
+            self.overhead_bytes -= collection.overhead_bytes() as u64;
+            if let Collection::ExpiringHash(hash) = collection {
+                self.expiring_hashes.remove(row, hash);
+            }
         }
         // A copy of a collection may have less spare capacity than the original, or more.
         self.memory_bytes.0 = self.memory_bytes.0.saturating_sub(row.memory_bytes());

@@ -65,10 +65,15 @@ impl Store {
     }
 
     /// An upper bound on the index of the last entry that wrote or deleted this key or changed its
-    /// deadline. Expiry does not count, because no entry causes it.
+    /// deadline. Its expiry does not count, because no entry causes it. That of a field does, as in
+    /// Redis, even before an entry has removed the field.
     pub(in crate::kv) fn last_modified(&self, key: &[u8]) -> u64 {
         match self.table.row_of(key) {
-            Some(row) => self.table.get(row).found.version,
+            Some(row) => {
+                let found = self.table.get(row).found;
+                let expired = found.value.expiring_hash().map_or(0, |it| it.expired(self.clock));
+                if expired > 0 { u64::MAX } else { found.version }
+            }
             None => self.tombstones.last_modified(&Key::new(key)),
         }
     }
@@ -118,6 +123,7 @@ impl Store {
         let mut totals = super::Totals::default();
         self.table.rows().for_each(|row| totals.add(&row));
         assert_eq!(totals.bytes, self.totals.bytes);
+        assert_eq!(totals.expiring_hashes, self.totals.expiring_hashes);
         assert_eq!(totals.memory_bytes.0, self.memory_bytes());
     }
 }

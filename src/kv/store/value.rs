@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use byteview::ByteView;
 
-use super::StoredDeadline;
 use super::patched::PatchedString;
 use super::table::{collection_digest, finish_hash, pair_digest};
+use super::{Clock, StoredDeadline};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::collections::Collection;
 use crate::kv::rdb;
@@ -154,10 +154,10 @@ impl Value<'_> {
     }
 
     /// A copy in the form that DUMP and an export encode.
-    pub(in crate::kv) fn to_rdb(self) -> rdb::Value {
+    pub(in crate::kv) fn to_rdb(self, clock: Clock) -> rdb::Value {
         match self {
             Value::String(string) => rdb::Value::String(string.joined().to_vec()),
-            Value::Collection(collection) => collection.to_rdb(),
+            Value::Collection(collection) => collection.to_rdb(clock),
         }
     }
 }

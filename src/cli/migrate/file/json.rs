@@ -87,6 +87,7 @@ pub fn write(record: Record, output: &mut impl Write) -> io::Result<()> {
         Value::String(string) => line(head, Bytes(string), output),
         Value::List(items) | Value::Set(items) => line(head, map(items, Bytes), output),
         Value::Hash(fields) => line(head, map(fields, wrap_pair), output),
+        Value::ExpiringHash(_) => todo!(),
         Value::SortedSet(members) => {
             line(head, map(members, |(it, score)| (Bytes(it), Score(score))), output)
         }

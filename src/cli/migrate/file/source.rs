@@ -177,6 +177,9 @@ fn value_bytes(value: &Value) -> usize {
         Value::List(items) | Value::Set(items) => items.iter().map(of_string).sum(),
         Value::SortedSet(members) => members.iter().map(|(member, _)| of_string(member)).sum(),
         Value::Hash(fields) => fields.iter().map(of_pair).sum(),
+        Value::ExpiringHash(it) => {
+            it.iter().map(|it| of_string(&it.name) + of_string(&it.value)).sum()
+        }
         Value::Stream(stream) => stream.entries.iter().flat_map(|it| &it.fields).map(of_pair).sum(),
     }
 }

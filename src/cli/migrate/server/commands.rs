@@ -61,6 +61,7 @@ pub fn of_value(value: &Value, features: Features) -> Vec<Command<'_>> {
             let scored = members.iter().map(|(it, score)| [text(format!("{score:e}")), it.into()]);
             adding(&[b"ZADD"], scored)
         }
+        Value::ExpiringHash(_) => todo!(),
         Value::Stream(stream) => of_stream(stream, features),
     }
 }

@@ -2,12 +2,13 @@
 //! The same limits apply, so RESTORE cannot store what a snapshot could not hold.
 
 use crate::kv::bytes::Bytes;
+use crate::kv::clock::Clock;
 use crate::kv::collections::{
-    Collection, Cursor, Delivery, Group, Hash, List, Set, SortedSet, Stream, StreamCounters,
-    StreamId,
+    Collection, Cursor, Delivery, FIELD_DEADLINE_MS_MAX, FieldsMut, Group, Hash, List, Set,
+    SortedSet, Stream, StreamCounters, StreamId,
 };
 use crate::kv::commands::stream::words::{check_entry, check_name};
-use crate::kv::commands::support::{BLOCK_BYTES, Budget, Failure, Step, check_length};
+use crate::kv::commands::support::{BLOCK_BYTES, Budget, Failure, Reader, Step, check_length};
 use crate::kv::rdb;
 
 /// The copies of an entry that exist while it is added to a stream. Part of the log format.
@@ -21,7 +22,7 @@ pub(super) enum Built {
 /// The value must be valid.
 pub(super) fn build(
     value: rdb::Value,
-    budget: &Budget,
+    Reader { budget, store, .. }: Reader<'_>,
     value_bytes_max: usize,
 ) -> Result<Built, Failure> {
     let builder = Builder { budget, value_bytes_max };
@@ -33,6 +34,7 @@ pub(super) fn build(
         rdb::Value::Set(members) => builder.set(members)?.into(),
         rdb::Value::SortedSet(members) => builder.sorted_set(members)?.into(),
         rdb::Value::Hash(fields) => builder.hash(fields)?.into(),
+        rdb::Value::ExpiringHash(fields) => builder.expiring_hash(fields, store.clock())?,
         rdb::Value::Stream(stream) => builder.stream(stream)?.into(),
     }))
 }
@@ -90,6 +92,23 @@ impl Builder<'_> {
             hash.insert(&field, &value);
         }
         Ok(hash)
+    }
+
+    fn expiring_hash(&self, fields: Vec<rdb::Field>, clock: Clock) -> Result<Collection, Failure> {
+        self.budget.charge(Step::AddToSet, fields.len())?;
+        self.budget.charge(Step::AddToSortedSet, fields.len())?;
+        let mut collection = Hash::default().into();
+        let mut hash = FieldsMut { collection: &mut collection, clock };
+        for rdb::Field { name, value, expires_at_ms } in fields {
+            let unix_ms = |ms: i64| ms.max(0).cast_unsigned().min(FIELD_DEADLINE_MS_MAX);
+            let deadline = expires_at_ms.map(|ms| clock.deadline_at(unix_ms(ms)));
+            if deadline.is_none_or(|deadline| !clock.has_reached(deadline)) {
+                [&name, &name, &value].into_iter().try_for_each(|it| self.admit(it))?;
+                hash.insert(&name, &value);
+                hash.set_deadline(&name, deadline);
+            }
+        }
+        Ok(collection)
     }
 
     fn stream(&self, decoded: rdb::Stream) -> Result<Stream, Failure> {

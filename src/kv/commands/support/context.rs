@@ -3,10 +3,10 @@
 use super::{Budget, Failure, Random};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::collections::{Collection, CollectionType};
+use crate::kv::collections::{Collection, CollectionType, Fields, FieldsMut, Hash};
 use crate::kv::database::Database;
 use crate::kv::request::KeySubset;
-use crate::kv::store::{Class, Databases, EntryContext, Store, StoredString, Value};
+use crate::kv::store::{Class, Clock, Databases, EntryContext, Store, StoredString, Value};
 
 /// The context of a command that only reads.
 #[derive(Clone, Copy)]
@@ -57,6 +57,11 @@ impl<'a> Reader<'a> {
         self.value(key).map(as_collection).transpose()
     }
 
+    /// The hash at a key. Fails if the key has another type.
+    pub(in crate::kv::commands) fn hash(self, key: &[u8]) -> Result<Option<Fields<'a>>, Failure> {
+        self.value(key).map(|value| as_hash(value, self.store.clock())).transpose()
+    }
+
     /// Like `string`, for a command that needs all bytes in one piece.
     pub(in crate::kv::commands) fn joined_string(
         self,
@@ -77,6 +82,13 @@ impl<'a> Reader<'a> {
 fn as_collection<C: CollectionType>(value: Value<'_>) -> Result<&C, Failure> {
     match value {
         Value::Collection(it) => C::of(it).ok_or_else(Failure::wrong_type),
+        Value::String(_) => Err(Failure::wrong_type()),
+    }
+}
+
+fn as_hash(value: Value<'_>, clock: Clock) -> Result<Fields<'_>, Failure> {
+    match value {
+        Value::Collection(it) => Fields::of(it, clock).ok_or_else(Failure::wrong_type),
         Value::String(_) => Err(Failure::wrong_type()),
     }
 }
@@ -130,6 +142,38 @@ impl<'entry> Writer<'_, 'entry> {
                 let (store, entry) = self.select(self.database);
                 store.create_collection(entry, key, created, None);
             }
+        }
+        Ok(())
+    }
+
+    /// Like `update`, for a hash. `modify` returns the events to publish, and the key counts as
+    /// written if there is one.
+    pub(in crate::kv::commands) fn update_hash<'e>(
+        &mut self,
+        key: &Bytes,
+        mut modify: impl FnMut(&mut FieldsMut<'_>) -> &'e [&'e str],
+    ) -> Result<(), Failure> {
+        let (clock, mut events) = (self.reader().store.clock(), &[][..]);
+        let mut modify = |collection: &mut Collection| {
+            events = modify(&mut FieldsMut { collection, clock });
+            !events.is_empty()
+        };
+        if let Some((row, value)) = self.reader().store.find_row(key) {
+            as_hash(value, clock)?;
+            let (store, entry) = self.select(self.database);
+            store.modify_collection(entry, key, row, &mut modify);
+        } else if let mut created = Hash::default().into()
+            && modify(&mut created)
+            && !created.is_void()
+        {
+            let (store, entry) = self.select(self.database);
+            store.create_collection(entry, key, created, None);
+        }
+        if let [earlier @ .., last] = events
+            && self.entry.is_notifying()
+        {
+            earlier.iter().for_each(|event| self.notify(Class::Hash, event, key));
+            self.notify_update(&Hash::default().into(), last, key);
         }
         Ok(())
     }

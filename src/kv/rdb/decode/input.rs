@@ -22,11 +22,21 @@ pub struct Allowance {
     items_max: usize,
     requested_bytes: usize,
     requested_items: usize,
+    /// A hash with expiring fields is unsupported, as it is below cluster version 9.
+    pub refuses_field_deadlines: bool,
 }
 
 impl Allowance {
     pub fn new(bytes_max: usize) -> Allowance {
-        Allowance { bytes_max, items_max: usize::MAX, requested_bytes: 0, requested_items: 0 }
+        let (requested_bytes, requested_items, refuses_field_deadlines) = Default::default();
+        let items_max = usize::MAX;
+        Allowance {
+            bytes_max,
+            items_max,
+            requested_bytes,
+            requested_items,
+            refuses_field_deadlines,
+        }
     }
 
     /// Also limits the number of strings and other items, which take more time than their bytes.

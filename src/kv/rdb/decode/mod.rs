@@ -24,7 +24,7 @@ pub(super) use unsupported::{
 };
 
 use super::format::{Dialect, kind};
-use super::{Error, Value};
+use super::{Error, Field, Value};
 use packed::Packing::{self, Intset, Listpack, Ziplist};
 use packed::{Element, Packed};
 
@@ -148,29 +148,32 @@ fn quicklist<R: Read>(input: &mut Input<R>, kind: u8) -> Result<Vec<Vec<u8>>, Er
 /// A hash with expiry times for its fields. It keeps this encoding after HPERSIST, so it may turn
 /// out to be an ordinary hash.
 fn expiring_hash<R: Read>(input: &mut Input<R>, kind: u8) -> Result<Value, Error> {
-    let mut expires = false;
-    if kind != kind::VALKEY_EXPIRING_HASH {
-        // The earliest of the expiry times.
-        input.skip(8)?;
-    }
-    let fields = match kind {
+    // In the type `EXPIRING_HASH`, each time counts from just before the earliest.
+    let earliest_ms = match kind {
+        kind::VALKEY_EXPIRING_HASH => 0,
+        _ => i64::from_le_bytes(input.array()?),
+    };
+    let mut times = Vec::new();
+    let pairs = match kind {
         kind::EXPIRING_HASH => input.sequence(|it| {
-            expires |= it.length()? != 0;
+            let later_ms = it.length()?.checked_sub(1);
+            times.push(later_ms.map(|ms| earliest_ms.saturating_add_unsigned(ms)));
             Ok((it.string()?, it.string()?))
         }),
         kind::EXPIRING_HASH_LISTPACK => packed(input, Listpack, |it, allowance| {
             let field = pair(it, allowance)?;
-            expires |= it.integer()? != 0;
+            times.push(Some(it.integer()?).filter(|ms| *ms != 0));
             Ok(field)
         }),
         _ => input.sequence(|it| {
             let field = (it.string()?, it.string()?);
-            expires |= i64::from_le_bytes(it.array()?) != -1;
+            times.push(Some(i64::from_le_bytes(it.array()?)).filter(|ms| *ms != -1));
             Ok(field)
         }),
     }?;
-    match expires {
-        true => Err(Error::Unsupported("a hash whose fields expire".to_owned())),
-        false => Ok(Value::Hash(fields)),
+    if input.allowance.refuses_field_deadlines && times.iter().any(Option::is_some) {
+        return Err(Error::Unsupported("a hash whose fields expire".to_owned()));
     }
+    let field = |((name, value), expires_at_ms)| Field { name, value, expires_at_ms };
+    Ok(Value::of_fields(pairs.into_iter().zip(times).map(field)))
 }

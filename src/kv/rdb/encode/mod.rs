@@ -6,7 +6,7 @@
 mod stream;
 
 use super::Value;
-use super::format::{VERSION_9, VERSION_10, VERSION_11, kind};
+use super::format::{VERSION_9, VERSION_10, VERSION_11, VERSION_12, kind};
 
 /// The type byte of a value, and the oldest version that is written for it.
 pub(super) fn kind_and_version(value: &Value) -> (u8, u16) {
@@ -16,9 +16,11 @@ pub(super) fn kind_and_version(value: &Value) -> (u8, u16) {
         Value::Set(_) => kind::SET,
         Value::SortedSet(_) => kind::SORTED_SET,
         Value::Hash(_) => kind::HASH,
+        Value::ExpiringHash(_) => kind::EXPIRING_HASH,
         Value::Stream(it) => stream::oldest_kind(it),
     };
     match kind {
+        kind::EXPIRING_HASH => (kind, VERSION_12),
         kind::STREAM_3 => (kind, VERSION_11),
         kind::STREAM_2 => (kind, VERSION_10),
         _ => (kind, VERSION_9),
@@ -40,6 +42,16 @@ pub(super) fn value(out: &mut Vec<u8>, value: &Value) {
             string(out, field);
             string(out, value);
         }),
+        Value::ExpiringHash(fields) => {
+            let earliest_ms = fields.iter().filter_map(|it| it.expires_at_ms).min().unwrap_or(0);
+            out.extend(earliest_ms.to_le_bytes());
+            sequence(out, fields, |out, field| {
+                let later_ms = |at: i64| at.abs_diff(earliest_ms).saturating_add(1);
+                length(out, field.expires_at_ms.map_or(0, later_ms));
+                string(out, &field.name);
+                string(out, &field.value);
+            });
+        }
         Value::Stream(it) => stream::write(out, it),
     }
 }

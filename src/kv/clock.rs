@@ -104,14 +104,14 @@ impl Clock {
         if is_older { deadline.ms() } else { self.to_unix_ms(deadline) }
     }
 
-    fn to_unix_ms(self, deadline: StoredDeadline) -> u64 {
+    pub(in crate::kv) fn to_unix_ms(self, deadline: StoredDeadline) -> u64 {
         match deadline {
             LogTime(ms) => ms.saturating_add_signed(self.offset_ms.unwrap_or(0)).min(MS_MAX),
             TimeOfDay(ms) => ms,
         }
     }
 
-    pub(super) fn to_log_ms(self, deadline: StoredDeadline) -> u64 {
+    pub(in crate::kv) fn to_log_ms(self, deadline: StoredDeadline) -> u64 {
         match deadline {
             LogTime(ms) => ms,
             TimeOfDay(ms) => ms.saturating_sub_signed(self.offset_ms.unwrap_or(0)),
@@ -119,7 +119,7 @@ impl Clock {
     }
 
     /// The deadlines of each clock that `later` has reached and this reading has not.
-    pub(super) fn due_until(
+    pub(in crate::kv) fn due_until(
         self,
         later: Clock,
     ) -> impl Iterator<Item = RangeInclusive<StoredDeadline>> {
@@ -129,7 +129,7 @@ impl Clock {
     }
 
     /// The times of day that this reading has not reached.
-    pub(super) fn future_times_of_day(self) -> RangeInclusive<StoredDeadline> {
+    pub(in crate::kv) fn future_times_of_day(self) -> RangeInclusive<StoredDeadline> {
         TimeOfDay(self.unix_ms() + 1)..=TimeOfDay(MS_MAX)
     }
 }
