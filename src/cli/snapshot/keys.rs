@@ -77,8 +77,12 @@ impl KeyPrinter {
         if !self.json {
             return match element {
                 Element::Plain(it) => writeln!(output, "  \"{}\"", it.escape_ascii()),
-                Element::Field(name, value) | Element::ExpiringField(name, value, _) => {
+                Element::Field(name, value) => {
                     writeln!(output, "  \"{}\" = \"{}\"", name.escape_ascii(), value.escape_ascii())
+                }
+                Element::ExpiringField(name, value, ms) => {
+                    let (name, value) = (name.escape_ascii(), value.escape_ascii());
+                    writeln!(output, "  \"{name}\" = \"{value}\" deadline_ms={ms}")
                 }
                 Element::Scored(member, score) => {
                     writeln!(output, "  \"{}\" score={}", member.escape_ascii(), score_text(score))
@@ -88,8 +92,9 @@ impl KeyPrinter {
         }
         let fields = match element {
             Element::Plain(it) => field("value", it),
-            Element::Field(name, value) | Element::ExpiringField(name, value, _) => {
-                [field("field", name), field("value", value)].join(",")
+            Element::Field(name, value) => [field("field", name), field("value", value)].join(","),
+            Element::ExpiringField(name, value, ms) => {
+                format!(r#"{},{},"deadline_ms":{ms}"#, field("field", name), field("value", value))
             }
             Element::Scored(member, score) => {
                 // A string, because JSON has no number for infinity.

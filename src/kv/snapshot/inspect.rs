@@ -56,7 +56,7 @@ pub enum Content<'a> {
     Pair(Pair<'a>),
     /// A key that holds a collection. Its elements follow, and may continue in later items.
     Collection(CollectionKey<'a>),
-    /// An element of the last collection.
+    /// An element of the last collection. A field's deadline is like [`Pair::deadline_ms`].
     Element(Element<'a>),
 }
 
@@ -89,6 +89,10 @@ fn content_of(record: Record<'_>) -> Option<Content<'_>> {
             version: head.version,
             deadline_ms: head.deadline.map(StoredDeadline::ms),
         }),
+        Record::ExpiringField { name, value, deadline } => {
+            let deadline_ms = StoredDeadline::from(deadline).ms();
+            Content::Element(Element::ExpiringField(name.0, value.0, deadline_ms))
+        }
         other => Content::Element(other.as_element()?),
     })
 }
