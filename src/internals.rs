@@ -47,8 +47,8 @@ pub mod kv {
     }
     pub mod rdb {
         pub use crate::kv::rdb::{
-            Allowance, Error, Group, Item, Reader, Record, Stream, StreamId, Value, Writer,
-            decode_dump, encode_dump,
+            Allowance, Dialect, Error, Field, Group, Item, Reader, Record, Stream, StreamId, Value,
+            Writer, decode_dump, encode_dump,
         };
     }
     pub mod reply {

@@ -1,12 +1,15 @@
 //! What a key holds, and when two keys are equal.
 //!
-//! The comparison covers the type, the value and the deadline. For a stream it also covers the
-//! counters, groups, consumers and pending entries, but no idle times, which keep changing.
+//! The comparison covers the type, the value and the deadlines of the key and its fields. For a
+//! stream it also covers the counters, groups, consumers and pending entries, but no idle times,
+//! which keep changing.
 
 use std::collections::BTreeSet;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::kv::rdb::{Group, Stream, StreamId, Value};
+
+use super::fields::{self, is_due};
 
 pub type Key = Vec<u8>;
 
@@ -29,7 +32,7 @@ pub struct Contents {
     /// It was read from a Redis before 7.0, which reports a time to live instead of a deadline, and
     /// whose streams have no counters.
     pub is_before_7: bool,
-    /// It has a field or a member that expires. Those deadlines are not read.
+    /// KeyDB's `EXPIREMEMBER` has given a deadline to a member. Those deadlines are not read.
     pub has_member_deadlines: bool,
     /// The deadline is computed from the time that the key's lease has left.
     pub ends_with_lease: bool,
@@ -39,6 +42,7 @@ impl Contents {
     /// Brings the value into a canonical form.
     pub fn new(mut value: Value, expires_at_ms: Option<i64>) -> Contents {
         value.sort();
+        value.limit_field_deadlines();
         // A scan may return an element twice.
         match &mut value {
             Value::String(_) | Value::List(_) => {}
@@ -59,10 +63,7 @@ impl Contents {
 
     /// What the target cannot hold, although the rest of the key is copied.
     pub fn shortcoming(&self) -> Option<&'static str> {
-        self.has_member_deadlines.then_some(match self.value {
-            Value::Hash(_) => "the deadlines of hash fields; the fields are copied",
-            _ => "the deadlines of members; the members are copied",
-        })
+        self.has_member_deadlines.then_some("the deadlines of members; the members are copied")
     }
 
     /// The number of elements. A string counts as one.
@@ -78,7 +79,9 @@ impl Contents {
     }
 
     pub fn has_expired(&self, now_ms: u64) -> bool {
-        self.expires_at_ms.is_some_and(|at_ms| i128::from(at_ms) <= i128::from(now_ms))
+        let is_hash = matches!(self.value, Value::Hash(_) | Value::ExpiringHash(_));
+        is_due(self.expires_at_ms, now_ms)
+            || is_hash && fields::of(&self.value).all(|(_, _, at_ms)| is_due(at_ms, now_ms))
     }
 
     /// Names the first thing in which `copy` differs, if there is any.
@@ -92,6 +95,9 @@ impl Contents {
         let in_value = match (&self.value, &copy.value) {
             (one, other) if one.type_name() != other.type_name() => Some("type"),
             (Value::Stream(one), Value::Stream(other)) => stream_difference(one, other, is_exact),
+            (one @ Value::ExpiringHash(_), other) | (one, other @ Value::ExpiringHash(_)) => {
+                fields::difference(one, other)
+            }
             (one, other) => (one != other).then_some("value"),
         };
         let in_deadlines = !has_same_deadline || copy.has_member_deadlines;

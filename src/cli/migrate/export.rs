@@ -98,7 +98,7 @@ impl ExportArguments {
             ));
         }
         let (scope, format) = (self.scope.scope(None)?, self.format_of(path)?);
-        if format == Format::Rdb {
+        if format != Format::Json {
             destination::check_not_terminal(path, "RDB")?;
         }
         let fill = |spool: &Spool| file::write(&self.backup()?, &scope, format, spool);

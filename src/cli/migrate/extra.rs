@@ -59,7 +59,8 @@ impl Migration<'_> {
                 continue;
             }
             let mut claim = self.claims.get(database, key)?;
-            if claim.take_if(|it| !it.is_intact(&present)).is_some() {
+            let is_intact = self.claims.is_intact(claim, &present)?;
+            if claim.take_if(|_| !is_intact).is_some() {
                 self.claims.set(database, key, None)?;
                 if self.policy.merge {
                     continue;

@@ -14,7 +14,7 @@
 //! | `passes`, `extra` | compare both sides and correct the target, until nothing differs |
 //! | `claim` | which keys of the target a run may change without being asked to |
 //! | `scope` | which keys take part |
-//! | `contents` | what a key holds, and when two keys are equal |
+//! | `contents`, `fields` | what a key holds, and when two keys are equal |
 //! | `source` | what the passes need from a source |
 //! | `server` | a running Redis or the cluster |
 //! | `file` | RDB files, JSON lines and backups |
@@ -26,6 +26,7 @@ mod claim;
 mod contents;
 pub mod export;
 mod extra;
+mod fields;
 mod file;
 pub mod import;
 mod passes;

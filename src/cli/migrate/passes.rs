@@ -11,12 +11,14 @@ use clap::Args;
 
 use super::claim::{Claim, Claims};
 use super::contents::{Contents, Found, Key, unix_ms};
+use super::fields;
 use super::report::{Progress, Remark, Report};
 use super::scope::Scope;
 use super::server::{Change, Target};
 use super::source::{Batch, Caveats, Source};
 use super::spooled::{KeySet, List};
 use crate::cli::exit::Failure;
+use crate::kv::rdb::Value;
 
 const PASSES_MAX: u32 = 4;
 
@@ -123,6 +125,21 @@ pub fn run(
     }
 }
 
+/// A file keeps a field after its deadline. The target may have shown a field that expired before
+/// the source was read.
+fn ignore_expired_fields(wanted: &mut Found, present: &mut Found, is_stored: bool, now_ms: u64) {
+    let Found::Key(wanted) = wanted else { return };
+    if is_stored {
+        fields::remove_expired(&mut wanted.value, now_ms, None);
+    }
+    if let Found::Key(copy) = present {
+        fields::remove_expired(&mut copy.value, now_ms, Some(&wanted.value));
+        if matches!(&copy.value, Value::Hash(it) if it.is_empty()) {
+            *present = Found::Absent;
+        }
+    }
+}
+
 impl Migration<'_> {
     fn run_pass(&mut self, source: &mut dyn Source, number: u32) -> Result<Caveats, Failure> {
         let is_last = number == PASSES_MAX || self.policy.dry_run;
@@ -148,9 +165,12 @@ impl Migration<'_> {
         }
         while !keys.is_empty() {
             // The target first: a key that expires in between is then absent from the source.
-            let present = self.target.read(database, keys)?;
-            let wanted = read(&keys[..present.len()])?;
+            let mut present = self.target.read(database, keys)?;
+            let mut wanted = read(&keys[..present.len()])?;
             let (mut changes, now_ms) = (Vec::new(), unix_ms());
+            for (wanted, present) in wanted.iter_mut().zip(&mut present) {
+                ignore_expired_fields(wanted, present, is_stored, now_ms);
+            }
             for ((key, wanted), present) in keys.iter().zip(&wanted).zip(present) {
                 let outcome = match wanted {
                     Found::Absent => continue,
@@ -184,8 +204,10 @@ impl Migration<'_> {
     ) -> Result<Outcome, Failure> {
         let before = self.claims.get(name.0, &name.1)?;
         let mut claim = before;
-        let outcome = self.decide(name, wanted, present, &mut claim);
+        let is_intact = self.claims.is_intact(before, present)?;
+        let outcome = self.decide(name, wanted, present, &mut claim, is_intact);
         if claim != before {
+            self.claims.add_remainders(&wanted.value)?;
             self.claims.set(name.0, &name.1, claim)?;
         }
         let is_created = |claim: Option<Claim>| claim.is_some_and(|it| it.is_created);
@@ -201,9 +223,10 @@ impl Migration<'_> {
         wanted: &Contents,
         present: &Found,
         claim: &mut Option<Claim>,
+        is_intact: bool,
     ) -> Outcome {
         let target = self.target.name();
-        let intact = claim.filter(|it| it.is_intact(present));
+        let intact = claim.filter(|_| is_intact);
         let is_absent = matches!(present, Found::Absent);
         let is_created = is_absent || intact.is_some_and(|it| it.is_created);
         let difference = match present {

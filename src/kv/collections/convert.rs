@@ -3,7 +3,9 @@
 //! A script can store the result of DUMP, so the order of the elements is part of the log format.
 //! It is the order of the collection, which is the same on every server.
 
-use super::{Collection, Consumer, Fields, Group, Stream, StreamEntry, StreamId};
+use super::{
+    Collection, Consumer, FIELD_DEADLINE_MS_MAX, Fields, Group, Stream, StreamEntry, StreamId,
+};
 use crate::kv::clock::Clock;
 use crate::kv::rdb;
 
@@ -13,7 +15,8 @@ impl Collection {
         match self {
             Collection::ExpiringHash(_) => {
                 let hash = Fields::of(self, clock).expect("it is a hash");
-                let unix_ms = |at| clock.to_unix_ms(at).cast_signed();
+                // A change of the clock's offset can move a deadline beyond what Redis loads.
+                let unix_ms = |at| clock.to_unix_ms(at).min(FIELD_DEADLINE_MS_MAX).cast_signed();
                 rdb::Value::of_fields(hash.iter().map(|(name, value)| rdb::Field {
                     expires_at_ms: hash.deadline(&name).map(unix_ms),
                     name: name.to_vec(),

@@ -14,7 +14,7 @@ use crate::kv::clock::Clock;
 use crate::kv::clock::StoredDeadline::{self, LogTime, TimeOfDay};
 
 /// The latest deadline of a field on either clock, as in Redis.
-pub(in crate::kv) const FIELD_DEADLINE_MS_MAX: u64 = (1 << 46) - 1;
+pub(in crate::kv) const FIELD_DEADLINE_MS_MAX: u64 = crate::kv::rdb::FIELD_DEADLINE_MS_MAX;
 
 /// Added to a time of day in a score, which stays an exact integer. Part of the state hash.
 const TIME_OF_DAY_OFFSET: u64 = 1 << 52;

@@ -6,9 +6,9 @@ use super::{Error, Value, encode, ensure};
 
 /// The value must be valid.
 pub fn encode_dump(value: &Value) -> Vec<u8> {
-    let (kind, version) = encode::kind_and_version(value);
+    let (kind, version) = encode::kind_and_version(value, Dialect::Redis);
     let mut payload = vec![kind];
-    encode::value(&mut payload, value);
+    encode::value(&mut payload, value, Dialect::Redis);
     payload.reserve_exact(10);
     payload.extend(version.to_le_bytes());
     payload.extend(CRC.checksum(&payload).to_le_bytes());

@@ -178,6 +178,7 @@ impl<R: Read> Reader<R> {
 /// version into the header.
 pub struct Writer<W> {
     output: W,
+    dialect: Dialect,
     database: Option<u64>,
     bytes: u64,
     /// The versions that hold every value so far, oldest first, each with the file's checksum.
@@ -185,12 +186,17 @@ pub struct Writer<W> {
 }
 
 fn header(version: u16) -> Vec<u8> {
-    format!("REDIS{version:04}").into_bytes()
+    match Dialect::of_version(version.into()) {
+        Some(Dialect::Valkey) => format!("VALKEY{version:03}").into_bytes(),
+        _ => format!("REDIS{version:04}").into_bytes(),
+    }
 }
 
 impl<W: Write + Seek> Writer<W> {
-    pub fn new(mut output: W) -> io::Result<Writer<W>> {
-        let candidates = [VERSION_9, VERSION_10, VERSION_11].map(|version| {
+    /// The dialect matters only if the fields of a hash expire.
+    pub fn new(mut output: W, dialect: Dialect) -> io::Result<Writer<W>> {
+        let newest = dialect.version_of_field_deadlines();
+        let candidates = [VERSION_9, VERSION_10, VERSION_11, newest].map(|version| {
             let mut checksum = CRC.digest();
             checksum.update(&header(version));
             (version, checksum)
@@ -198,6 +204,7 @@ impl<W: Write + Seek> Writer<W> {
         output.write_all(&header(VERSION_11))?;
         Ok(Writer {
             output,
+            dialect,
             database: None,
             bytes: HEADER_BYTES as u64,
             candidates: candidates.into(),
@@ -215,17 +222,22 @@ impl<W: Write + Seek> Writer<W> {
             bytes.push(opcode::EXPIRE_MS);
             bytes.extend(expires_at_ms.to_le_bytes());
         }
-        let (kind, version) = encode::kind_and_version(&record.value);
+        let (kind, version) = encode::kind_and_version(&record.value, self.dialect);
         self.candidates.retain(|(candidate, _)| *candidate >= version);
         bytes.push(kind);
         encode::string(&mut bytes, &record.key);
-        encode::value(&mut bytes, &record.value);
+        encode::value(&mut bytes, &record.value, self.dialect);
         self.put(&bytes)
     }
 
     /// Whether Redis 5 and 6 can load what has been written so far.
     pub fn suits_redis_6(&self) -> bool {
         self.candidates.iter().any(|(version, _)| *version == VERSION_9)
+    }
+
+    /// Whether a field that expires has been written, so that only one dialect loads the file.
+    pub fn has_field_deadlines(&self) -> bool {
+        self.candidates.iter().all(|(version, _)| *version > VERSION_11)
     }
 
     /// Ends the file and flushes it, but does not sync it.

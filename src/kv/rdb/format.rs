@@ -14,10 +14,15 @@ pub(super) const VERSION_10: u16 = 10;
 pub(super) const VERSION_11: u16 = 11;
 /// Redis 7.4, which added the deadlines of fields.
 pub(super) const VERSION_12: u16 = 12;
+/// Valkey 9, which added the deadlines of fields in a form of its own.
+pub(super) const VALKEY_VERSION_80: u16 = 80;
+
+/// The latest deadline of a field in Redis, in the year 4199. Valkey has no such limit.
+pub const FIELD_DEADLINE_MS_MAX: u64 = (1 << 46) - 1;
 
 /// Redis and Valkey share the versions up to 11. After that, a number may have two meanings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Dialect {
+pub enum Dialect {
     Redis,
     Valkey,
 }
@@ -29,6 +34,14 @@ impl Dialect {
             1..=15 => Some(Dialect::Redis),
             80 => Some(Dialect::Valkey),
             _ => None,
+        }
+    }
+
+    /// The oldest version in which the fields of a hash have deadlines.
+    pub(super) fn version_of_field_deadlines(self) -> u16 {
+        match self {
+            Dialect::Redis => VERSION_12,
+            Dialect::Valkey => VALKEY_VERSION_80,
         }
     }
 }

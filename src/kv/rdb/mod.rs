@@ -5,7 +5,9 @@
 //! version of the format and a CRC-64. A file is a header, keys and opcodes, and a CRC-64.
 //!
 //! The decoders read the formats of Redis 6 to 8.8 and Valkey up to 9.1 into a plain [`Value`]. The
-//! encoders write the oldest format that holds a value, so that older servers can load it too.
+//! encoders write the oldest format that holds a value, so that older servers can load it too. Only
+//! a hash whose fields expire has no format that both Redis and Valkey load. A payload then has
+//! Redis' format, and a file that of its [`Dialect`].
 //!
 //! The `rdb` crate does not fit: it cannot write, reads neither Valkey 9 nor the newest files of
 //! Redis 8, and has no limit on the memory of a value.
@@ -32,6 +34,7 @@ mod value;
 pub use decode::Allowance;
 pub use dump::{decode_dump, encode_dump, expanded_bytes_max};
 pub use file::{Item, Reader, Writer, is_rdb};
+pub use format::{Dialect, FIELD_DEADLINE_MS_MAX};
 pub use value::{Consumer, Field, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};
 
 /// Why a file or a payload was not decoded.

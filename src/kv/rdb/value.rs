@@ -97,6 +97,14 @@ impl Value {
         }
     }
 
+    /// Lowers each deadline of a field to the latest that Redis and this server can hold.
+    pub fn limit_field_deadlines(&mut self) {
+        let Value::ExpiringHash(fields) = self else { return };
+        for at_ms in fields.iter_mut().filter_map(|it| it.expires_at_ms.as_mut()) {
+            *at_ms = super::FIELD_DEADLINE_MS_MAX.cast_signed().min(*at_ms);
+        }
+    }
+
     /// What TYPE returns.
     pub fn type_name(&self) -> &'static str {
         match self {

@@ -75,7 +75,7 @@ COMMANDS = [
     ["XGROUP", "CREATE", "stream:empty", "g", "$", "MKSTREAM"],
 ]
 
-# What only some servers have. A key `only:…` holds what this server cannot store.
+# What only some servers have. Of the keys `only:…`, this server can store the hashes.
 OPTIONAL = [
     [["SELECT", 9], ["SET", "elsewhere", "v"], ["SELECT", 0]],
     [["HSETEX", "only:hash", "PXAT", 4102444800000, "FIELDS", 1, "f", "v"]],
@@ -136,7 +136,7 @@ def stream_words(info):
 def describe(call, key):
     """One line, and a second for the counters of a stream."""
     kind, counters = call("TYPE", key).decode(), []
-    if key.startswith(b"only:"):
+    if key.startswith(b"only:") and kind != "hash":
         return ["unsupported"]
     if kind == "string":
         words = [call("GET", key)]
@@ -145,7 +145,11 @@ def describe(call, key):
     elif kind == "set":
         words = sorted(call("SMEMBERS", key))
     elif kind == "hash":
-        words = [it for pair in sorted(as_map(call("HGETALL", key)).items()) for it in pair]
+        words = []
+        for name, value in sorted(as_map(call("HGETALL", key)).items()):
+            words += [name, value]
+            if key.startswith(b"only:"):
+                words += call("HPEXPIRETIME", key, "FIELDS", 1, name)
     elif kind == "zset":
         members = sorted(as_map(call("ZRANGE", key, 0, -1, "WITHSCORES")).items())
         words = [it for name, score in members for it in (name, bits(float(score)))]

@@ -20,7 +20,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use fixtures::{Fixture, NAMES};
 use raft_server::internals::kv::rdb::{
-    Allowance, Error, Item, Reader, Value, decode_dump, encode_dump,
+    Allowance, Error, Field, Item, Reader, Value, decode_dump, encode_dump,
 };
 
 #[global_allocator]
@@ -75,6 +75,14 @@ impl Corpus {
                 payloads[usize::from(payload[0])].push(payload);
             }
         }
+        // The hashes of the fixtures have only one field that expires. The vectors for this number
+        // of fields have just doubled.
+        let field = |ms: i64| {
+            let expires_at_ms = (ms % 3 > 0).then_some(ms);
+            Field { name: vec![ms as u8], value: Vec::new(), expires_at_ms }
+        };
+        let many = encode_dump(&Value::of_fields((0..129).map(field)));
+        payloads[usize::from(many[0])].push(many);
         payloads.retain(|it| !it.is_empty());
         Corpus { files, payloads }
     }

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use fixtures::{Fixture, NAMES};
 use raft_server::internals::kv::rdb::{
-    self, Allowance, Error, Item, Reader, Record, Value, Writer, decode_dump, encode_dump,
+    self, Allowance, Dialect, Error, Item, Reader, Record, Value, Writer, decode_dump, encode_dump,
 };
 
 const MEMORY_BYTES_MAX: usize = 1 << 20;
@@ -24,6 +24,10 @@ fn show(word: &[u8]) -> String {
 
 fn show_pairs(pairs: &[(Vec<u8>, Vec<u8>)]) -> String {
     pairs.iter().map(|(name, value)| format!(" {} {}", show(name), show(value))).collect()
+}
+
+fn show_field(field: &rdb::Field) -> String {
+    format!(" {} {} {}", show(&field.name), show(&field.value), field.expires_at_ms.unwrap_or(-1))
 }
 
 fn show_stream(stream: &rdb::Stream) -> String {
@@ -57,6 +61,7 @@ fn describe(mut record: Record, has_counters: bool) -> Vec<String> {
             members.iter().map(|it| format!(" {} {:016x}", show(&it.0), it.1.to_bits())).collect()
         }
         Value::Hash(fields) => show_pairs(fields),
+        Value::ExpiringHash(fields) => fields.iter().map(show_field).collect(),
         Value::Stream(stream) => show_stream(stream),
     };
     let key = format!("{} {}", record.database, show(&record.key));
@@ -80,8 +85,8 @@ fn records(file: &[u8]) -> Vec<Record> {
     items.filter_map(|item| if let Item::Record(it) = item { Some(it) } else { None }).collect()
 }
 
-fn written(records: &[Record]) -> Vec<u8> {
-    let mut writer = Writer::new(Cursor::new(Vec::new())).expect("memory");
+fn written(records: &[Record], dialect: Dialect) -> Vec<u8> {
+    let mut writer = Writer::new(Cursor::new(Vec::new()), dialect).expect("memory");
     records.iter().for_each(|record| writer.write(record).expect("memory"));
     writer.finish().expect("memory").into_inner()
 }
@@ -132,7 +137,6 @@ fn what_cannot_be_stored_is_named() {
     let items = read_all(&Fixture::named("redis-8.8").file, MEMORY_BYTES_MAX).expect("valid");
     let what = |item| if let Item::Unsupported { what, .. } = item { Some(what) } else { None };
     let expected = [
-        "a hash whose fields expire",
         "a stream with entries that XNACK has released",
         "a stream with ids that XADD IDMP has recorded",
         "a value of module type vectorset",
@@ -144,11 +148,17 @@ fn what_cannot_be_stored_is_named() {
 
 #[test]
 fn what_is_written_reads_back_in_the_oldest_version_that_holds_it() {
-    for (name, header) in
-        [("redis-6.2", b"REDIS0009"), ("redis-7.0", b"REDIS0010"), ("valkey-9.1", b"REDIS0011")]
-    {
-        let original = records(&Fixture::named(name).file);
-        let file = written(&original);
+    for (name, dialect, has_field_deadlines, header) in [
+        ("redis-6.2", Dialect::Redis, false, b"REDIS0009"),
+        ("redis-7.0", Dialect::Redis, false, b"REDIS0010"),
+        ("valkey-9.1", Dialect::Redis, false, b"REDIS0011"),
+        ("valkey-9.1", Dialect::Valkey, false, b"REDIS0011"),
+        ("valkey-9.1", Dialect::Redis, true, b"REDIS0012"),
+        ("redis-8.8", Dialect::Valkey, true, b"VALKEY080"),
+    ] {
+        let mut original = records(&Fixture::named(name).file);
+        original.retain(|it| has_field_deadlines || !matches!(it.value, Value::ExpiringHash(_)));
+        let file = written(&original, dialect);
         assert!(file.starts_with(header), "{name}");
         assert_eq!(records(&file), original);
         for Record { value, .. } in original {
@@ -182,7 +192,7 @@ fn check_loading(name: &'static str) {
     let mut records = records(&Fixture::named(name).file);
     // No form of it suits every server.
     records.retain(|record| !record.value.suits_only_older_servers());
-    fs::write(&path, written(&records)).expect("a file");
+    fs::write(&path, written(&records, Dialect::Redis)).expect("a file");
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/external/redis/rdb_files.py");
     let status = Command::new("python3").args(["-B", script, "load", name]).arg(path).status();
     assert!(status.expect("python3").success());

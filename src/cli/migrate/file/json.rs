@@ -8,7 +8,7 @@ use std::fmt;
 use std::io::{self, Write};
 
 use crate::kv::rdb::{
-    Consumer, Group, Item, Pending, Record, Stream, StreamEntry, StreamId, Value,
+    Consumer, Field, Group, Item, Pending, Record, Stream, StreamEntry, StreamId, Value,
 };
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::value::MapAccessDeserializer;
@@ -30,6 +30,14 @@ struct Line<V> {
     expires_at_ms: Option<i64>,
     value: V,
 }
+
+/// The name, the value and the deadline.
+#[derive(Serialize, Deserialize)]
+struct JsonField(
+    Bytes,
+    Bytes,
+    #[serde(default, skip_serializing_if = "Option::is_none")] Option<i64>,
+);
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -87,7 +95,10 @@ pub fn write(record: Record, output: &mut impl Write) -> io::Result<()> {
         Value::String(string) => line(head, Bytes(string), output),
         Value::List(items) | Value::Set(items) => line(head, map(items, Bytes), output),
         Value::Hash(fields) => line(head, map(fields, wrap_pair), output),
-        Value::ExpiringHash(_) => todo!(),
+        Value::ExpiringHash(fields) => {
+            let field = |it: Field| JsonField(Bytes(it.name), Bytes(it.value), it.expires_at_ms);
+            line(head, map(fields, field), output)
+        }
         Value::SortedSet(members) => {
             line(head, map(members, |(it, score)| (Bytes(it), Score(score))), output)
         }
@@ -103,7 +114,7 @@ pub fn parse(text: &[u8]) -> Result<Item, String> {
         "string" => Value::String(line::<Bytes>(text)?.value.0),
         "list" => Value::List(strings()?),
         "set" => Value::Set(strings()?),
-        "hash" => Value::Hash(map(line(text)?.value, unwrap_pair)),
+        "hash" => Value::of_fields(map(line(text)?.value, unwrap_field)),
         "zset" => Value::SortedSet(map(line(text)?.value, |(Bytes(it), Score(score))| (it, score))),
         "stream" => Value::Stream(line::<JsonStream>(text)?.value.into()),
         _ => {
@@ -138,6 +149,10 @@ fn wrap_pair((name, value): (Vec<u8>, Vec<u8>)) -> (Bytes, Bytes) {
 
 fn unwrap_pair((name, value): (Bytes, Bytes)) -> (Vec<u8>, Vec<u8>) {
     (name.0, value.0)
+}
+
+fn unwrap_field(JsonField(name, value, expires_at_ms): JsonField) -> Field {
+    Field { name: name.0, value: value.0, expires_at_ms }
 }
 
 impl From<Stream> for JsonStream {
@@ -291,14 +306,16 @@ mod tests {
         text
     }
 
-    fn records() -> [Record; 6] {
+    fn records() -> [Record; 7] {
         let strings = || vec![Vec::new(), b"\0\r\n\"".to_vec(), "é".into(), b"\xff".to_vec()];
         let scores = [f64::NEG_INFINITY, 0.1 + 0.2, 5e-324, 1e300];
+        let field = |(name, expires_at_ms)| Field { name, value: vec![255], expires_at_ms };
         let values = [
             Value::String(b"\xc3".to_vec()),
             Value::List(strings()),
             Value::Set(strings()),
             Value::Hash(strings().into_iter().zip(strings()).collect()),
+            Value::of_fields(strings().into_iter().zip([None, Some(7)]).map(field)),
             Value::SortedSet(strings().into_iter().zip(scores).collect()),
             Value::Stream(stream()),
         ];
@@ -334,6 +351,8 @@ mod tests {
             (r#""type":"string","value":1"#, "expected a string"),
             (r#""type":"list","value":[]"#, "empty"),
             (r#""type":"hash","value":[["a","1"],["a","2"]]"#, "twice"),
+            (r#""type":"hash","value":[["a","1","5"]]"#, "expected i64"),
+            (r#""type":"hash","value":[["a","1",5,6]]"#, "trailing"),
             (r#""type":"zset","value":[["a","nan"]]"#, "not a number"),
         ];
         for (fields, expected) in lines {

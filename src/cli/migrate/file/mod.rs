@@ -17,7 +17,7 @@ mod source;
 
 use std::io::{self, BufWriter, Write};
 
-use crate::kv::rdb::{self, Item, Record, Value};
+use crate::kv::rdb::{self, Dialect, Item, Record, Value};
 use clap::ValueEnum;
 
 use super::contents::Contents;
@@ -34,6 +34,8 @@ pub use source::FileSource;
 pub enum Format {
     /// What Redis loads as dump.rdb
     Rdb,
+    /// What Valkey loads as dump.rdb; the same as rdb, unless hash fields expire
+    Valkey,
     /// One JSON object for each key, each on a line
     Json,
 }
@@ -92,7 +94,8 @@ fn encode(
         records.try_for_each(|record| json::write(record?, &mut output).map_err(failed))?;
         return output.flush().map_err(failed);
     }
-    let mut writer = rdb::Writer::new(output).map_err(failed)?;
+    let dialect = if format == Format::Valkey { Dialect::Valkey } else { Dialect::Redis };
+    let mut writer = rdb::Writer::new(output, dialect).map_err(failed)?;
     for record in records {
         let mut record = record?;
         drop_activity(&mut record.value);
@@ -103,7 +106,15 @@ fn encode(
         }
         writer.write(&record).map_err(failed)?;
     }
-    if !writer.suits_redis_6() {
+    if writer.has_field_deadlines() {
+        output::warn(match dialect {
+            Dialect::Redis => {
+                "the file needs Redis 7.4 or later, because hash fields expire; for Valkey, add \
+                 --format valkey"
+            }
+            Dialect::Valkey => "the file needs Valkey 9 or later, because hash fields expire",
+        });
+    } else if !writer.suits_redis_6() {
         output::warn(
             "the file needs Redis 7.0 or later, because it holds the counters of a stream; \
              export to Redis 6.2 directly, with --to redis://HOST:PORT",

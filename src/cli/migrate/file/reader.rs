@@ -32,7 +32,7 @@ impl<'a> Reader<'a> {
         let input = BufReader::with_capacity(BUFFER_BYTES, file.cursor());
         let decoder = match format {
             Format::Json => Decoder::Json(Objects::new(file, input)),
-            Format::Rdb => {
+            Format::Rdb | Format::Valkey => {
                 let reader = rdb::Reader::new(input, KEY_BYTES_MAX as usize);
                 Decoder::Rdb(Box::new(reader.map_err(|it| rdb_failure(file, "", it))?))
             }

@@ -7,7 +7,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use crate::config::is_standard_stream;
-use crate::kv::rdb::{Item, Record, Value};
+use crate::kv::rdb::{FIELD_DEADLINE_MS_MAX, Item, Record, Value};
 
 use super::append_only::{self, HAS_COMMANDS, LACKS_MANIFEST};
 use super::auxiliary::Meaning;
@@ -17,6 +17,7 @@ use crate::cli::backup::file_kind::FileKind;
 use crate::cli::backup::spool::Spool;
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::{Contents, Found, Key};
+use crate::cli::migrate::fields;
 use crate::cli::migrate::passes::Policy;
 use crate::cli::migrate::report::Remark;
 use crate::cli::migrate::scope::Scope;
@@ -36,6 +37,9 @@ const UNKNOWN_FORMAT: &str = "it is not an RDB file, JSON lines or a backup; con
 /// The years 2001 to 9999. Other numbers are in another unit, or are a time to live, or the -1 with
 /// which Redis reports that a key does not expire.
 const PLAUSIBLE_DEADLINES_MS: Range<i64> = 1_000_000_000_000..253_402_300_800_000;
+
+const IMPLAUSIBLE_FIELD: &str = "a field expires before 2001 or after 4199: give a Unix time in \
+                                 milliseconds, or leave it out if the field does not expire";
 
 /// How many unknown auxiliary fields the report names, and how much of each name.
 const UNKNOWN_FIELDS_MAX: usize = 20;
@@ -77,7 +81,7 @@ impl FileSource {
             let text = format!("{} has no keys: check what has written it", file.name().display());
             match format {
                 // Only an RDB file has an end, which shows that it is complete.
-                Format::Rdb => output::warn(&text),
+                Format::Rdb | Format::Valkey => output::warn(&text),
                 Format::Json => return Err(Failure::usage(format!("the empty file {text}"))),
             }
         }
@@ -184,6 +188,11 @@ fn value_bytes(value: &Value) -> usize {
     }
 }
 
+fn has_plausible_fields(value: &Value) -> bool {
+    let plausible_ms = PLAUSIBLE_DEADLINES_MS.start..=FIELD_DEADLINE_MS_MAX.cast_signed();
+    fields::of(value).filter_map(|(_, _, at_ms)| at_ms).all(|at_ms| plausible_ms.contains(&at_ms))
+}
+
 impl Source for FileSource {
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
         let (mut caveats, mut pending) = (Caveats::default(), Pending::default());
@@ -201,6 +210,11 @@ impl Source for FileSource {
                          milliseconds, or leave it out if the key does not expire"
                     );
                     (database, key, Found::Unreadable(why))
+                }
+                Item::Record(Record { database, key, value, .. })
+                    if is_json && !has_plausible_fields(&value) =>
+                {
+                    (database, key, Found::Unreadable(IMPLAUSIBLE_FIELD.to_owned()))
                 }
                 Item::Record(Record { database, key, expires_at_ms, value }) => {
                     (database, key, Found::Key(Contents::new(value, expires_at_ms)))

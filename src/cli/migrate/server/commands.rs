@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use crate::kv::rdb::{Group, Stream, StreamId, Value};
+use crate::kv::rdb::{Field, Group, Stream, StreamId, Value};
 
 use super::link::Features;
 use crate::cli::migrate::contents::{deleted_but_pending, unix_ms};
@@ -61,7 +61,7 @@ pub fn of_value(value: &Value, features: Features) -> Vec<Command<'_>> {
             let scored = members.iter().map(|(it, score)| [text(format!("{score:e}")), it.into()]);
             adding(&[b"ZADD"], scored)
         }
-        Value::ExpiringHash(_) => todo!(),
+        Value::ExpiringHash(fields) => of_expiring_hash(fields),
         Value::Stream(stream) => of_stream(stream, features),
     }
 }
@@ -80,6 +80,23 @@ fn adding<'a, const WIDTH: usize>(
                 last_bytes = bytes(&element);
                 commands.push(Command::new(name, element));
             }
+        }
+    }
+    commands
+}
+
+/// Redis 7.4 has no HSETEX. Fields with the same deadline share their HPEXPIREAT.
+fn of_expiring_hash(fields: &[Field]) -> Vec<Command<'_>> {
+    let pairs = fields.iter().map(|it| [(&it.name).into(), (&it.value).into()]);
+    let mut commands = adding(&[b"HSET"], pairs);
+    let expiring = fields.iter().filter_map(|it| Some((it.expires_at_ms?, &it.name)));
+    let mut expiring = Vec::from_iter(expiring);
+    expiring.sort_unstable();
+    for together in expiring.chunk_by(|one, other| one.0 == other.0) {
+        for mut command in adding(&[b"HPEXPIREAT"], together.iter().map(|it| [it.1.into()])) {
+            let head = [text(together[0].0), text("FIELDS"), text(command.arguments.len())];
+            command.arguments.splice(..0, head);
+            commands.push(command);
         }
     }
     commands

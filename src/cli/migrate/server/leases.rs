@@ -40,7 +40,7 @@ pub fn detect(link: &mut Link, report: &mut Report) -> Result<Leases, Failure> {
 }
 
 /// A cluster whose version is too low for the command has no leases.
-fn is_refusal(reply: &Received) -> bool {
+pub fn is_refusal(reply: &Received) -> bool {
     reply.error().is_some_and(|error| !error.contains("needs cluster version"))
 }
 

@@ -131,16 +131,19 @@ impl Link {
     /// Finds out which commands a Redis has. It checks the number of arguments before the user's
     /// rights, so this works for any user.
     pub fn detect_features(&mut self) -> Result<(), Interruption> {
-        let mut knows = |name: &[u8]| -> Result<bool, Interruption> {
-            let reply = self.call(&[name])?;
-            Ok(reply.error().is_some_and(|error| error.contains("wrong number of arguments")))
-        };
-        self.features = Features {
-            is_before_7: !knows(b"PEXPIRETIME")?,
-            has_field_deadlines: knows(b"HPEXPIRETIME")?,
-            has_member_deadlines: knows(b"EXPIREMEMBER")?,
-        };
-        Ok(())
+        self.features.is_before_7 = !self.knows(b"PEXPIRETIME")?;
+        self.features.has_member_deadlines = self.knows(b"EXPIREMEMBER")?;
+        self.detect_field_deadlines()
+    }
+
+    /// The one feature in which the releases of the cluster differ.
+    pub fn detect_field_deadlines(&mut self) -> Result<(), Interruption> {
+        self.knows(b"HPEXPIRETIME").map(|knows| self.features.has_field_deadlines = knows)
+    }
+
+    fn knows(&mut self, name: &[u8]) -> Result<bool, Interruption> {
+        let reply = self.call(&[name])?;
+        Ok(reply.error().is_some_and(|error| error.contains("wrong number of arguments")))
     }
 
     /// Finds out whether the server ignores SELECT, as Kvrocks does. Its keys would otherwise

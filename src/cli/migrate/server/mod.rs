@@ -7,13 +7,14 @@
 //! |---|---|
 //! | `source`, `target` | the two roles |
 //! | `survey` | what a server says about itself: its health, databases, hash slots and key names |
-//! | `read`, `stream`, `leases` | reads keys |
+//! | `read`, `stream`, `field_deadlines`, `leases` | reads keys |
 //! | `write`, `commands` | writes keys |
 //! | `endpoint`, `url` | the options for a Redis, and the login |
 //! | `link` | pipelined RESP |
 
 mod commands;
 mod endpoint;
+mod field_deadlines;
 mod leases;
 mod link;
 mod read;

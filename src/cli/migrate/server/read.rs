@@ -3,7 +3,8 @@
 use crate::cli::client::resp::Received;
 use crate::kv::rdb::Value;
 
-use super::link::{Features, Interruption, Link, Pipeline, items, page, pairs, parse, strings};
+use super::field_deadlines;
+use super::link::{Interruption, Link, Pipeline, page, pairs, parse, strings};
 use super::stream::{self, Unread};
 use crate::cli::migrate::contents::{Contents, Found, Key};
 use crate::cli::migrate::source::{BATCH_KEYS, BATCH_VALUE_BYTES};
@@ -11,7 +12,7 @@ use crate::cli::migrate::source::{BATCH_KEYS, BATCH_VALUE_BYTES};
 /// A collection up to this length is read with one command, and a longer one in parts of it.
 const PART_ELEMENTS: i64 = 1000;
 
-const MALFORMED: &str = "the reply is malformed";
+pub const MALFORMED: &str = "the reply is malformed";
 
 /// The commands for one data type.
 struct Type {
@@ -102,7 +103,7 @@ pub fn keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
     }
 }
 
-/// Reads the keys in three round trips, and more for streams and large collections.
+/// Reads the keys in three round trips, and more for hashes, streams and large collections.
 fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
     let mut all: Vec<Found> = keys.iter().map(|_| Found::Absent).collect();
     let (mut lengths, mut present) = (Vec::new(), Vec::new());
@@ -146,7 +147,12 @@ fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
         described.fill(link, kind, reply);
     }
     check_lengths(link, keys, lengths, &mut all)?;
-    find_member_deadlines(link, keys, &mut all)?;
+    if link.features.has_field_deadlines {
+        field_deadlines::add(link, keys, &mut all)?;
+    }
+    if link.features.has_member_deadlines {
+        find_member_deadlines(link, keys, &mut all)?;
+    }
     Ok(all)
 }
 
@@ -182,12 +188,29 @@ fn check_lengths(
         Found::Unreadable(_) => false,
     });
     for (before, after) in lengths.iter().zip(measure(link, keys, &lengths)?) {
-        if before.elements == after.elements {
+        let (key, found) = (&keys[before.position], &all[before.position]);
+        if before.elements == after.elements && !has_expired_fields(link, key, before, found)? {
             let why = "the server returns less of it than it holds, or it keeps changing";
             all[before.position] = Found::Unreadable(why.to_owned());
         }
     }
     Ok(())
+}
+
+/// HLEN counts the fields that have expired until Redis removes them. That explains a short hash if
+/// a scan finds no further fields either.
+fn has_expired_fields(
+    link: &mut Link,
+    key: &[u8],
+    length: &Length,
+    found: &Found,
+) -> Result<bool, Interruption> {
+    let kind = TYPES.iter().find(|it| it.length == length.command && it.name == "hash");
+    let Some(kind) = kind.filter(|_| link.features.has_field_deadlines) else { return Ok(false) };
+    let reply = in_parts(link, key, kind)?;
+    let read = if let Found::Key(contents) = found { contents.len() } else { 0 };
+    Ok(reply.error().is_none()
+        && Contents::new(Value::Hash(pairs(reply.into_strings())), None).len() <= read)
 }
 
 /// The reply to TIME, in Unix milliseconds.
@@ -257,14 +280,13 @@ fn in_parts(link: &mut Link, key: &[u8], kind: &Type) -> Result<Received, Interr
     }
 }
 
-/// Marks the keys that have a field or a member with a deadline. Redis buffers replies without
-/// limit, so the pipeline may be long.
+/// Marks the keys that have a member with a deadline. KeyDB buffers replies without limit, so
+/// the pipeline may be long.
 fn find_member_deadlines(
     link: &mut Link,
     keys: &[Key],
     all: &mut [Found],
 ) -> Result<(), Interruption> {
-    let Features { has_field_deadlines, has_member_deadlines, .. } = link.features;
     let (mut pipeline, mut positions) = (Pipeline::default(), Vec::new());
     for (position, (key, found)) in keys.iter().zip(&*all).enumerate() {
         let Found::Key(Contents { value, .. }) = found else { continue };
@@ -273,28 +295,17 @@ fn find_member_deadlines(
             positions.push(position);
         };
         match value {
-            Value::Hash(fields) if has_field_deadlines => {
-                for part in fields.chunks(PART_ELEMENTS as usize) {
-                    let count = part.len().to_string();
-                    let mut words = vec![&b"HPEXPIRETIME"[..], key, b"FIELDS", count.as_bytes()];
-                    words.extend(part.iter().map(|(field, _)| &field[..]));
-                    push(&words);
-                }
-            }
-            _ if !has_member_deadlines => {}
             Value::Hash(fields) => fields.iter().for_each(|it| push(&[b"PTTL", key, &it.0])),
             Value::SortedSet(all) => all.iter().for_each(|it| push(&[b"PTTL", key, &it.0])),
             Value::Set(members) => members.iter().for_each(|it| push(&[b"PTTL", key, it])),
             _ => {}
         }
     }
-    let is_deadline = |it: &Received| matches!(it, Received::Integer(0..));
     for (position, reply) in positions.into_iter().zip(link.exchange(&pipeline)?) {
         if let Some(error) = reply.error() {
             all[position] = Found::Unreadable(error.to_owned());
         } else if let Found::Key(contents) = &mut all[position] {
-            contents.has_member_deadlines |=
-                is_deadline(&reply) || items(reply).iter().any(is_deadline);
+            contents.has_member_deadlines |= matches!(reply, Received::Integer(0..));
         }
     }
     Ok(())

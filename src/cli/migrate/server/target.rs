@@ -204,12 +204,16 @@ fn open(address: &str, connector: &Connector) -> Result<Link, Failure> {
     let error = match link.call(&[b"PING"]) {
         Ok(reply) => reply.error().filter(|it| !it.starts_with("NOPERM")).map(str::to_owned),
         // The server is starting, and the work will be retried.
-        Err(Interruption::Unavailable(text)) if text.contains("LOADING") => None,
+        Err(Interruption::Unavailable(text)) if text.contains("LOADING") => {
+            // If this is wrong, hashes are listed with the server's error.
+            link.features.has_field_deadlines = true;
+            return Ok(link);
+        }
         Err(interruption) => return Err(interruption.into()),
     };
     match error.and_then(|error| Rejection::in_reply(error.as_bytes())) {
         Some(denial) => Err(Failure::new(DENIED, format!("{address} {denial}"))),
-        None => Ok(link),
+        None => Ok(link.detect_field_deadlines().map(|()| link)?),
     }
 }
 

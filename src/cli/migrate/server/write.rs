@@ -23,6 +23,8 @@ const TEMPORARY_MS: &[u8] = b"600000";
 const FATAL: [&str; 5] = ["NOSPACE", "OOM", "READONLY", "MISCONF", "NOREPLICAS"];
 
 const WRITTEN_MEANWHILE: &str = "another client has written this key during this run";
+const NO_FIELD_DEADLINES: &str = "its fields expire, which needs Redis 7.4, Valkey 9 or cluster \
+                                  version 9: upgrade the target";
 
 /// A key, and what it is to hold, if anything.
 pub type Change<'a> = (&'a [u8], Option<&'a Contents>);
@@ -84,7 +86,15 @@ impl Writer {
             is_string: contents.is_some_and(|it| matches!(it.value, Value::String(_))),
             must_be_absent: self.never_overwrites && contents.is_some(),
         };
-        let (plans, mut refused) = (changes.iter().map(plan).collect::<Vec<_>>(), Vec::new());
+        let (mut plans, mut refused) = (Vec::new(), Vec::new());
+        for change in changes {
+            match change.1.map(|it| &it.value) {
+                Some(Value::ExpiringHash(_)) if !link.features.has_field_deadlines => {
+                    refused.push((change.0, NO_FIELD_DEADLINES.to_owned()));
+                }
+                _ => plans.push(plan(change)),
+            }
+        }
         for group in parts(&plans, Plan::bytes) {
             if group.len() > 1 && !self.is_shard && at_once(link, group)?.is_none() {
                 continue;
@@ -150,7 +160,7 @@ impl Writer {
 }
 
 /// Splits the items into runs of at most `PART_BYTES`. A larger item is alone.
-fn parts<T>(mut items: &[T], size: impl Fn(&T) -> usize) -> impl Iterator<Item = &[T]> {
+pub fn parts<T>(mut items: &[T], size: impl Fn(&T) -> usize) -> impl Iterator<Item = &[T]> {
     std::iter::from_fn(move || items.split_off(..run_length(items.iter().map(&size), PART_BYTES)))
 }
 

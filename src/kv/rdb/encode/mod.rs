@@ -6,21 +6,24 @@
 mod stream;
 
 use super::Value;
-use super::format::{VERSION_9, VERSION_10, VERSION_11, VERSION_12, kind};
+use super::format::{Dialect, VERSION_9, VERSION_10, VERSION_11, kind};
 
 /// The type byte of a value, and the oldest version that is written for it.
-pub(super) fn kind_and_version(value: &Value) -> (u8, u16) {
+pub(super) fn kind_and_version(value: &Value, dialect: Dialect) -> (u8, u16) {
     let kind = match value {
         Value::String(_) => kind::STRING,
         Value::List(_) => kind::LIST,
         Value::Set(_) => kind::SET,
         Value::SortedSet(_) => kind::SORTED_SET,
         Value::Hash(_) => kind::HASH,
+        Value::ExpiringHash(_) if dialect == Dialect::Valkey => kind::VALKEY_EXPIRING_HASH,
         Value::ExpiringHash(_) => kind::EXPIRING_HASH,
         Value::Stream(it) => stream::oldest_kind(it),
     };
     match kind {
-        kind::EXPIRING_HASH => (kind, VERSION_12),
+        kind::EXPIRING_HASH | kind::VALKEY_EXPIRING_HASH => {
+            (kind, dialect.version_of_field_deadlines())
+        }
         kind::STREAM_3 => (kind, VERSION_11),
         kind::STREAM_2 => (kind, VERSION_10),
         _ => (kind, VERSION_9),
@@ -28,7 +31,7 @@ pub(super) fn kind_and_version(value: &Value) -> (u8, u16) {
 }
 
 /// Appends what follows the type byte.
-pub(super) fn value(out: &mut Vec<u8>, value: &Value) {
+pub(super) fn value(out: &mut Vec<u8>, value: &Value, dialect: Dialect) {
     match value {
         Value::String(bytes) => string(out, bytes),
         Value::List(elements) | Value::Set(elements) => {
@@ -42,6 +45,13 @@ pub(super) fn value(out: &mut Vec<u8>, value: &Value) {
             string(out, field);
             string(out, value);
         }),
+        Value::ExpiringHash(fields) if dialect == Dialect::Valkey => {
+            sequence(out, fields, |out, field| {
+                string(out, &field.name);
+                string(out, &field.value);
+                out.extend(field.expires_at_ms.unwrap_or(-1).to_le_bytes());
+            });
+        }
         Value::ExpiringHash(fields) => {
             let earliest_ms = fields.iter().filter_map(|it| it.expires_at_ms).min().unwrap_or(0);
             out.extend(earliest_ms.to_le_bytes());
