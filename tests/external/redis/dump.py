@@ -2,7 +2,8 @@
 """Copies random keys of every type from Redis to a cluster and back, with DUMP and RESTORE.
 
 The cluster must show what Redis shows, and Redis must end with the DEBUG DIGEST that it had. Both
-must also answer alike to invalid arguments and to a WATCH.
+must also answer alike to invalid arguments and to a WATCH. Hashes whose fields expire also come
+from Valkey, which does not accept them in the format of Redis.
 """
 
 import argparse
@@ -62,6 +63,34 @@ def check_replies(redis_port, port):
     return differential.compare_replies(commands, *replies)
 
 
+def check_fields(source_port, target_port):
+    """A short and a long hash, whose encodings differ, keep the deadlines of their fields."""
+    commands = [("FLUSHALL",)]
+    for key, count in (("short", 5), ("long", 700)):
+        commands += [("HSET", key, f"f{it}", it) for it in range(count)]
+        for field in range(1, count, 2):
+            commands.append(("HPEXPIREAT", key, 2**46 - field**4, "FIELDS", 1, f"f{field}"))
+    servers.Client(source_port).pipeline(commands)
+    expected = servers.expiring_fields(source_port)
+    assert expected[b"long"][b"f1"] == (b"1", 2**46 - 1), expected
+    copy(source_port, target_port)
+    return None if servers.expiring_fields(target_port) == expected else "the fields differ"
+
+
+def check_deadlines_out_of_range(valkey_port, port):
+    """A deadline beyond our limit is lowered, and a field that has expired is left out."""
+    valkey, ours = servers.Client(valkey_port), servers.Client(port)
+    commands = [("FLUSHALL",), ("HSETEX", "some", "PXAT", 2**62, "FIELDS", 1, "far", 1), ("MULTI",)]
+    for key in ("some", "all"):
+        commands += [("HSETEX", key, "PX", 100, "FIELDS", 1, "near", 1), ("DUMP", key)]
+    [_, (_, some), _, (_, every)] = valkey.pipeline([*commands, ("EXEC",)])[-1][1]
+    assert servers.wait_for(lambda: valkey.call("HGET", "all", "near")[1] is None, 30)
+    restore = [("FLUSHALL",), ("RESTORE", "some", 0, some), ("RESTORE", "all", 0, every)]
+    found = ours.pipeline(restore), servers.expiring_fields(port), ours.call("EXISTS", "all")
+    expected = [("+", b"OK")] * 3, {b"some": {b"far": (b"1", 2**46 - 1)}}, (":", 0)
+    return None if found == expected else f"{found} instead of {expected}"
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=4, help="how many seeds")
@@ -70,6 +99,11 @@ def main():
     redis = servers.redis(*settings, program=current.server())
     with redis as redis_port, servers.Cluster(3) as cluster:
         results = {"replies": check_replies(redis_port, cluster.ports[0])}
+        results["fields from Redis"] = check_fields(redis_port, cluster.ports[0])
+        results["fields to Redis"] = check_fields(cluster.ports[0], redis_port)
+        with servers.redis(program=current.valkey_server()) as valkey_port:
+            results["fields from Valkey"] = check_fields(valkey_port, cluster.ports[0])
+            results["out of range"] = check_deadlines_out_of_range(valkey_port, cluster.ports[0])
         for seed in seeds:
             results[f"seed {seed}"] = check_round_trip(seed, redis_port, cluster.ports[seed % 3])
         cluster.kill_all()

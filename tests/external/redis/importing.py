@@ -13,6 +13,7 @@ import socket
 import subprocess
 import tempfile
 import threading
+import time
 import unittest
 from pathlib import Path
 
@@ -572,6 +573,179 @@ class Export(unittest.TestCase):
                     command += more
                 code, _, message = run(cluster, *command)
                 self.assertEqual((code, strings(target, "a")), (0, [b"1"]), message)
+
+
+def expiring(key, field, at_ms):
+    return "HSETEX", key, "PXAT", at_ms, "FIELDS", 1, field, "token"
+
+
+def now_ms():
+    return int(time.time() * 1000)
+
+
+def wait_until_past(at_ms):
+    wait_for("the fields expire", lambda: now_ms() > at_ms + 100)
+
+
+def fill_fields(client):
+    commands = [("HSET", "plain", "a", 1), ("HSET", "short", "lasting", 1)]
+    commands += [expiring("short", b"\xff", DEADLINE_MS), ("PEXPIREAT", "short", DEADLINE_MS + 1)]
+    commands += [("HSET", "long", *(word for it in range(9000) for word in (it, -it)))]
+    commands += [expiring("long", it, DEADLINE_MS + it) for it in range(1500)]
+    commands += [("HPEXPIREAT", "long", DEADLINE_MS, "FIELDS", 7000, *range(2000, 9000))]
+    commands += [expiring(f"user:{it}", "a", DEADLINE_MS - it) for it in range(600)]
+    assert all(kind != "-" for kind, _ in client.pipeline(commands))
+
+
+class FieldsOfRedis(unittest.TestCase):
+    """Hash fields that expire."""
+
+    program, file_format, needs = staticmethod(current.server), "rdb", "needs Redis 7.4"
+
+    def server(self, *options):
+        return servers.redis("--enable-debug-command", "yes", *options, program=self.program())
+
+    def setUp(self):
+        self.cluster = self.enterContext(servers.Cluster(1))
+        self.directory, self.own_port = self.cluster.config.parent, self.cluster.ports[0]
+        self.port = self.enterContext(self.server("--dir", self.directory))
+        self.theirs, self.ours = servers.Client(self.port), servers.Client(self.own_port)
+
+    def succeed(self, *arguments):
+        code, report, message = run(self.cluster, *arguments)
+        self.assertEqual(code, 0, (report, message))
+        return report, message
+
+    def assert_same(self, port):
+        self.assertTrue(servers.contents(port) == servers.contents(self.port))
+        self.assertTrue(servers.expiring_fields(port) == servers.expiring_fields(self.port))
+
+    def test_deadlines_come_in_and_go_out_by_every_route(self):
+        fill_fields(self.theirs)
+        self.theirs.call("SAVE")
+        file, backup, lines = (self.directory / it for it in ("dump.rdb", "a.snap", "a.jsonl"))
+        self.succeed("import", url_of(self.port))
+        self.assert_same(self.own_port)
+        self.succeed("backup", "--to", backup)
+        self.succeed("export", "--to", lines)
+        for source in (file, backup, lines):
+            self.ours.call("FLUSHALL")
+            self.assertEqual(self.succeed("import", source)[0]["keys"], 603)
+            self.assert_same(self.own_port)
+        with self.server() as port:
+            self.succeed("export", "--to", url_of(port))
+            self.assert_same(port)
+        _, message = self.succeed("export", "--to", file, "--force", "--format", self.file_format)
+        self.assertIn(self.needs, message)
+        with self.server("--dir", self.directory) as port:
+            self.assert_same(port)
+
+    def test_a_second_run_finds_a_changed_deadline(self):
+        self.theirs.pipeline([("HSET", "gains", "a", 1), ("HSET", "loses", "a", "token")])
+        self.theirs.pipeline([expiring(it, "a", DEADLINE_MS) for it in ("loses", "moves", "stays")])
+        self.succeed("import", url_of(self.port))
+        self.theirs.call("HPERSIST", "loses", "FIELDS", 1, "a")
+        for key in ("gains", "moves"):
+            self.theirs.call("HPEXPIREAT", key, DEADLINE_MS + 1, "FIELDS", 1, "a")
+        code, report, _ = run_import(url_of(self.port), self.cluster)
+        self.assertEqual((code, keys_in(report["not_copied"])), (12, ["gains", "loses", "moves"]))
+        self.assertTrue(all("deadline of a field" in it["reason"] for it in report["not_copied"]))
+        self.succeed("import", url_of(self.port), "--replace")
+        self.assert_same(self.own_port)
+
+    def test_fields_that_have_expired_but_are_still_stored_are_left_out(self):
+        self.theirs.call("DEBUG", "SET-ACTIVE-EXPIRE", 0)
+        at_ms, keys = now_ms() + 1000, ("all", "long", "some")
+        commands = [("HSET", "some", "lasting", 1), ("HSET", "long", *range(4000))]
+        self.theirs.pipeline([*commands, *(expiring(it, "a", at_ms) for it in keys), ("SAVE",)])
+        wait_until_past(at_ms)
+        for source, expired in ((self.directory / "dump.rdb", 1), (url_of(self.port), 0)):
+            self.ours.call("FLUSHALL")
+            report, _ = self.succeed("import", source)
+            self.assertEqual((report["keys"], report["expired"]), (2, expired))
+            self.assertEqual([self.ours.call("HLEN", it)[1] for it in keys], [0, 2000, 1])
+
+    def test_expiry_during_a_run_is_not_taken_for_a_write_to_the_target(self):
+        at_ms, keys = now_ms() + 3000, ["all", "deleted", "followed", "written"]
+        self.theirs.pipeline([expiring(key, "near", at_ms) for key in keys])
+        self.theirs.pipeline([expiring(key, "far", DEADLINE_MS) for key in keys[1:]])
+        change = on_calls(
+            [1],
+            (self.theirs, ("DEL", "deleted"), *(("HSET", it, "new", 1) for it in keys[2:])),
+            (self.theirs, ("HSET", "all", "new", 1)),
+            (self.ours, ("HDEL", "written", "far")),
+        )
+        passes = itertools.count(1)
+
+        def before_pass():
+            if next(passes) == 2:
+                wait_until_past(at_ms)
+                change()
+
+        code, report, _ = run_import(url_of(start_proxy(self.port, before_pass)), self.cluster)
+        listed = keys_in(report["not_copied"] + report["extra"])
+        self.assertEqual((code, listed), (12, ["written"]))
+        self.theirs.call("DEL", "written")
+        self.assert_same(self.own_port)
+
+    def test_a_hash_that_keeps_losing_fields_is_verified(self):
+        start_ms = now_ms()
+        self.theirs.pipeline([expiring("tokens", it, start_ms + 10 * it) for it in range(6000)])
+        self.theirs.call("SAVE")
+        for source in (url_of(self.port), self.directory / "dump.rdb"):
+            self.ours.call("FLUSHALL")
+            self.assertEqual(self.succeed("import", source)[0]["keys"], 1)
+        with self.server() as port:
+            self.assertEqual(self.succeed("export", "--to", url_of(port))[0]["keys"], 1)
+
+
+class FieldsOfValkey(FieldsOfRedis):
+    program, file_format, needs = staticmethod(current.valkey_server), "valkey", "needs Valkey 9"
+
+    def test_a_deadline_beyond_the_limit_is_lowered(self):
+        self.theirs.pipeline([expiring("far", "a", 2**62), ("SAVE",)])
+        for source in (url_of(self.port), self.directory / "dump.rdb"):
+            self.ours.call("FLUSHALL")
+            self.succeed("import", source)
+            found = servers.expiring_fields(self.own_port)
+            self.assertEqual(found, {b"far": {b"a": (b"token", 2**46 - 1)}})
+
+
+class Fields(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(servers.Cluster(1))
+        self.directory = self.cluster.config.parent
+        self.ours = servers.Client(self.cluster.ports[0])
+
+    def test_a_redis_without_field_deadlines_does_not_get_the_hash(self):
+        self.ours.pipeline([expiring("tokens", "a", DEADLINE_MS), ("HSET", "plain", "a", 1)])
+        removed = ("--rename-command", "HPEXPIRETIME", "", "--rename-command", "HPEXPIREAT", "")
+        with servers.redis(*removed, program=current.server()) as port:
+            code, report, _ = run(self.cluster, "export", "--to", url_of(port))
+            self.assertEqual((code, keys_in(report["not_copied"])), (12, ["tokens"]))
+            self.assertIn("Redis 7.4", report["not_copied"][0]["reason"])
+            self.assertEqual(list(servers.contents(port)), [(0, b"plain")])
+
+    def test_a_time_in_another_unit_is_listed(self):
+        times = {"micro": DEADLINE_MS * 1000, "milli": DEADLINE_MS, "never": -1, "seconds": 2**31}
+        keys = [
+            {"key": key, "type": "hash", "value": [["a", "1", at]]} for key, at in times.items()
+        ]
+        (self.directory / "keys.json").write_text(json.dumps(keys))
+        code, report, _ = run_import(self.directory / "keys.json", self.cluster)
+        self.assertEqual((code, keys_in(report["not_copied"])), (12, ["micro", "never", "seconds"]))
+        self.assertEqual(list(servers.expiring_fields(self.cluster.ports[0])), [b"milli"])
+
+    def test_the_dump_of_a_snapshot_shows_the_deadline(self):
+        backup = self.directory / "a.snap"
+        self.ours.call(*expiring("tokens", "a", DEADLINE_MS))
+        self.assertEqual(run(self.cluster, "backup", "--to", backup)[0], 0)
+        for options, expected in (
+            ([], f'  "a" = "token" deadline_ms={DEADLINE_MS}\n'),
+            (["--json"], f'{{"field":"a","value":"token","deadline_ms":{DEADLINE_MS}}}'),
+        ):
+            command = [self.cluster.binary, "snapshot", "dump", "--state", backup, *options]
+            self.assertIn(expected, subprocess.check_output(command, text=True))
 
 
 class RoundTrip(unittest.TestCase):

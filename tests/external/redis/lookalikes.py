@@ -97,6 +97,17 @@ class Lookalikes(unittest.TestCase):
         ):
             self.assertEqual(self.import_with(lambda it, *_, all=malformed: all.get(it)), (1, None))
 
+    def test_a_hash_whose_fields_or_deadlines_are_returned_only_in_part_is_listed(self):
+        def replace(name, *words):
+            if name == "HPEXPIRETIME":
+                return reply("{-1}") if words else ("EXPIRE",)
+            return reply("{'a', '1'}") if (name, *words) == ("HGETALL", "fields") else None
+
+        self.theirs.pipeline([("HSET", key, "a", 1, "b", 2) for key in ("deadlines", "fields")])
+        self.theirs.call("HSET", "whole", "a", 1)
+        code, report = self.import_with(replace)
+        self.assertEqual((code, keys_in(report["not_copied"])), (12, ["deadlines", "fields"]))
+
     def test_the_deadlines_of_members_are_listed(self):
         def replace(name, *words):
             if name == "PTTL" and len(words) == 2:

@@ -86,3 +86,16 @@ def contents(port, with_activity=False):
                 value = comparable_string(value)
             found[database, key] = name, value, deadline
     return found
+
+
+def expiring_fields(port):
+    """Every hash of database 0, with the value and the deadline of each field."""
+    client, found = Client(port), {}
+    for _, key in client.call("KEYS", "*")[1]:
+        if client.call("TYPE", key)[1] != b"hash":
+            continue
+        words = [word for _, word in client.call("HGETALL", key)[1]]
+        times = client.pipeline([("HPEXPIRETIME", key, "FIELDS", 1, it) for it in words[::2]])
+        for name, value, (_, [(_, at)]) in zip(words[::2], words[1::2], times, strict=True):
+            found.setdefault(key, {})[name] = value, at
+    return found
