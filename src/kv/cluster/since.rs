@@ -137,3 +137,5 @@ pub(crate) const RENEWED_POPS: ClusterVersion = ClusterVersion::V9;
 pub(crate) const PEER_SECRET: ClusterVersion = ClusterVersion::V9;
 /// The log holds function libraries, and calls of their functions.
 pub(crate) const FUNCTIONS: ClusterVersion = ClusterVersion::V9;
+/// The fields of a hash may have deadlines.
+pub(crate) const FIELD_DEADLINES: ClusterVersion = ClusterVersion::V9;
