@@ -74,6 +74,11 @@ impl Clock {
         Clock { log_ms: self.log_ms.max(log_ms), ..self }
     }
 
+    /// A reading with the same time of day that has reached no deadline in log time.
+    pub(in crate::kv) fn only_time_of_day(self) -> Clock {
+        Clock { log_ms: 0, offset_ms: Some(self.unix_ms().cast_signed()), ..self }
+    }
+
     /// The time of day, in milliseconds since the Unix epoch.
     pub(in crate::kv) fn unix_ms(self) -> u64 {
         self.to_unix_ms(LogTime(self.log_ms))

@@ -58,6 +58,14 @@ impl Store {
                 format: DeadlineFormat::UnixSeconds | DeadlineFormat::UnixMilliseconds,
             }) => self.find(key).is_some_and(|found| found.deadline.is_some()),
             Action::Query(Query::Time) => true,
+            // These show the deadlines of fields as times of day, also those in log time.
+            Action::Call(call)
+                if matches!(call.name(), "HEXPIRETIME" | "HPEXPIRETIME" | "DUMP")
+                    && let Some(found) = self.find(&call.arguments()[0])
+                    && found.value.expiring_hash().is_some() =>
+            {
+                true
+            }
             _ => self.reads_any(
                 read,
                 outcome,

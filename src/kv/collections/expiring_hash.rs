@@ -110,22 +110,23 @@ impl<'a> Fields<'a> {
         self.stored.iter().filter(move |(field, _)| !self.has_expired(field))
     }
 
-    /// See [`Hash::scan`].
-    pub(in crate::kv) fn scan(
+    /// Like [`Hash::scan`]. It includes the expired fields, so that the caller can charge for them.
+    pub(in crate::kv) fn scan_stored(
         self,
         cursor: u64,
     ) -> impl Iterator<Item = (u64, Slice<'a>, Slice<'a>)> {
-        self.stored.scan(cursor).filter(move |(_, field, _)| !self.has_expired(field))
+        self.stored.scan(cursor)
     }
 
     /// Access to the items of `iter` by position. If fields have expired, this visits them all.
     pub(in crate::kv) fn by_position(self) -> impl Fn(usize) -> (Slice<'a>, Slice<'a>) {
-        let listed = (self.expired > 0).then(|| Vec::from_iter(self.iter()));
-        move |position| listed.as_ref().map_or_else(|| self.stored.nth(position), |it| it[position])
+        let live = self.stored.iter().enumerate().filter(|(_, it)| !self.has_expired(&it.0));
+        let positions = (self.expired > 0).then(|| Vec::from_iter(live.map(|(at, _)| at)));
+        move |at| self.stored.nth(positions.as_ref().map_or(at, |it| it[at]))
     }
 
     #[inline]
-    fn has_expired(self, field: &[u8]) -> bool {
+    pub(in crate::kv) fn has_expired(self, field: &[u8]) -> bool {
         let is_due = |(it, clock): (&ExpiringHash, Clock)| {
             it.deadline(field).is_some_and(|deadline| clock.has_reached(deadline))
         };

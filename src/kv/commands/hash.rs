@@ -199,8 +199,18 @@ fn random_fields<'a>(reader: Reader<'a>, mut arguments: Arguments<'_>) -> Execut
 
 fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
     let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
-    let Some(hash) = to_iterate(reader, key)? else { return Ok(scan::empty_page()) };
-    scan::page(arguments, reader, hash.scan(cursor), |it| Some(reader.budget.value(it)))
+    let Some(hash) = reader.hash(key)? else { return Ok(scan::empty_page()) };
+    // A page pays for the fields that it passes, and not for all that have expired.
+    let mut charged = Ok(());
+    let stored = hash.scan_stored(cursor).take_while(|_| {
+        if hash.expired > 0 {
+            charged = reader.budget.charge(Step::LookUp, 1);
+        }
+        charged.is_ok()
+    });
+    let fields = stored.filter(|(_, field, _)| !hash.has_expired(field));
+    let page = scan::page(arguments, reader, fields, |it| Some(reader.budget.value(it)));
+    charged.and(page)
 }
 
 fn value_of<'a>(

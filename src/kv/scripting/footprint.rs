@@ -196,7 +196,9 @@ impl Footprint {
         let Some(written) = self.keys.get_mut(&id(database, key)) else { return 0 };
         let Some(found) = store.find(key) else { return 0 };
         let changed = write.elements.max(written.len.abs_diff(len(Some(found.value))));
-        let nodes = if write.is_at_end { 0 } else { changed };
+        // The deadlines of fields are in two trees of their own.
+        let trees = if found.value.expiring_hash().is_some() { 3 } else { 1 };
+        let nodes = if write.is_at_end { 0 } else { changed * trees };
         // What was replaced or removed again has been freed.
         written.argument_bytes += write.argument_bytes;
         let stored_bytes = written.argument_bytes.min(Budget::size_of(found.value));

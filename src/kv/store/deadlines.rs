@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use super::table::RowNumber;
 use super::{Class, EntryContext, Store};
+use crate::config::limits::EXPIRED_PER_ENTRY_MAX;
 use crate::kv::bytes::Slice;
 use crate::kv::clock::Clock;
 use crate::kv::clock::StoredDeadline::{self, LogTime, TimeOfDay};
@@ -66,9 +67,12 @@ impl Store {
             self.remove_expired(entry, row);
         }
         if clock.unix_ms() < self.clock.unix_ms() {
-            self.expire_fields(entry, usize::MAX);
+            // A backlog in log time can wait, and might be too long for one entry.
+            self.expire_fields(entry, self.clock.only_time_of_day(), usize::MAX);
         }
         self.set_clock(clock);
+        // Unlike an expired key, a hash that the step has emptied counts until it is removed.
+        self.expire_fields(entry, clock, EXPIRED_PER_ENTRY_MAX);
     }
 
     /// Counts the keys that expire without visiting them.
@@ -91,7 +95,7 @@ impl Store {
         self.table.in_deadline_order(deadline).next()
     }
 
-    fn remove_expired(&mut self, entry: &mut EntryContext<'_>, row: RowNumber) {
+    pub(super) fn remove_expired(&mut self, entry: &mut EntryContext<'_>, row: RowNumber) {
         let old = self.table.get(row);
         let (key, version) = (old.key.to_bytes(), old.found.version);
         self.unlink(row);

@@ -71,14 +71,36 @@ impl Store {
         self.expiring() > 0 || !self.totals.expiring_hashes.is_empty()
     }
 
-    /// Removes up to `removed_max` expired fields. A hash that goes as a whole counts as one.
-    /// Returns that number, and how many keys have changed.
+    /// Whether the value is a hash whose fields have all expired.
+    #[inline]
+    pub(super) fn is_emptied(&self, value: Value<'_>) -> bool {
+        value.expiring_hash().is_some_and(|it| it.has_expired(self.clock))
+    }
+
+    /// Publishes the end of a key that is absent, but still stored with this deadline.
+    pub(super) fn notify_expired(
+        &self,
+        entry: &mut EntryContext<'_>,
+        key: &[u8],
+        deadline: Option<StoredDeadline>,
+    ) {
+        if self.has_passed(deadline) {
+            return entry.notify(Class::Expired, "expired", key);
+        }
+        entry.notify(Class::Hash, "hexpired", key);
+        entry.notify(Class::Generic, "del", key);
+    }
+
+    /// Removes up to `removed_max` fields whose deadlines `clock` has reached. It must not be ahead
+    /// of the store's clock. A hash that goes as a whole counts as one field. Returns that number,
+    /// and how many keys have changed.
     pub(super) fn expire_fields(
         &mut self,
         entry: &mut EntryContext<'_>,
+        clock: Clock,
         removed_max: usize,
     ) -> (usize, usize) {
-        let (clock, mut removed, mut keys) = (self.clock, 0, 0);
+        let (mut removed, mut keys) = (0, 0);
         let first_due = |store: &Store| {
             store.totals.expiring_hashes.due(|at| clock.has_reached(at)).next().cloned()
         };
@@ -86,20 +108,21 @@ impl Store {
             && let Some(key) = first_due(self)
         {
             let row = self.table.row_of(&key).expect("the index has only stored keys");
+            let found = self.table.get(row).found;
             keys += 1;
-            entry.notify(Class::Hash, "hexpired", &key);
-            if self.row(row).1.is_none() {
+            if self.has_passed(found.deadline) {
                 removed += 1;
-                self.unlink(row);
-                self.record_tombstone(entry, key.clone(), entry.index);
-                entry.notify(Class::Generic, "del", &key);
-                entry.record_change(key, None);
+                self.remove_expired(entry, row);
+            } else if self.is_emptied(found.value) {
+                removed += 1;
+                self.remove(entry, &key);
             } else {
                 self.modify_collection(entry, &key, row, &mut |collection| {
                     removed +=
                         FieldsMut { collection, clock }.remove_expired(removed_max - removed);
                     true
                 });
+                entry.notify(Class::Hash, "hexpired", &key);
             }
         }
         (removed, keys)

@@ -195,7 +195,8 @@ impl Store {
     }
 
     /// Modifies a collection in place, and keeps its deadline. `row` is from `find_row`. `modify`
-    /// returns whether its change counts as a write. A collection that becomes void is deleted.
+    /// returns whether its change counts as a write. A collection that becomes void is deleted,
+    /// and so is a hash that is left with only expired fields.
     pub(super) fn modify_collection(
         &mut self,
         entry: &mut EntryContext<'_>,
@@ -210,12 +211,17 @@ impl Store {
             panic!("only a collection is changed")
         };
         let (is_changed, is_empty) = (modify(collection), collection.is_void());
-        if is_changed && !is_empty {
+        let is_emptied =
+            matches!(collection, Collection::ExpiringHash(it) if it.has_expired(self.clock));
+        if is_changed && !is_empty && !is_emptied {
             entry.record_collection(key.clone(), collection);
             return self.finish_update(row, header, None);
         }
         self.totals.add(&self.table.get(row));
-        if is_empty {
+        if is_emptied {
+            self.unlink(row); // or `remove` would report that the hash has expired
+        }
+        if is_empty || is_emptied {
             self.remove(entry, key);
         }
     }
@@ -243,7 +249,7 @@ impl Store {
         if self.totals.expiring_hashes.is_empty() {
             return (removed, removed);
         }
-        let (fields, hashes) = self.expire_fields(entry, removed_max - removed);
+        let (fields, hashes) = self.expire_fields(entry, self.clock, removed_max - removed);
         (removed + fields, removed + hashes)
     }
 
@@ -358,7 +364,7 @@ impl Store {
         if self.unless_expired(old.found).is_none() {
             self.expired -= usize::from(self.has_passed(old.found.deadline));
             entry.record_change(old.key.to_bytes(), None); // expired, and not yet removed
-            entry.notify(Class::Expired, "expired", &old.key);
+            self.notify_expired(entry, &old.key, old.found.deadline);
             entry.notify(Class::New, "new", &old.key);
         }
         old.header()
@@ -380,8 +386,7 @@ impl Store {
     }
 
     fn unless_expired<'a>(&self, found: Found<'a>) -> Option<Found<'a>> {
-        let is_emptied = found.value.expiring_hash().is_some_and(|it| it.has_expired(self.clock));
-        (!is_emptied && !self.has_passed(found.deadline)).then_some(found)
+        (!self.is_emptied(found.value) && !self.has_passed(found.deadline)).then_some(found)
     }
 
     fn has_passed(&self, deadline: Option<StoredDeadline>) -> bool {

@@ -60,8 +60,8 @@ impl Store {
     /// The store has no [`Versioned`] to refer to, so it makes one for this key and its neighbours
     /// and keeps them until one of these keys is written. Commands use `find` instead.
     pub fn get(&self, key: &[u8]) -> Option<&Versioned> {
-        let (_, found) = self.table.unpacked(self.table.row_of(key)?);
-        Some(found).filter(|found| !self.has_passed(found.deadline_ms.map(Into::into)))
+        let (row, _) = self.find_row(key)?;
+        Some(self.table.unpacked(row).1)
     }
 
     /// An upper bound on the index of the last entry that wrote or deleted this key or changed its

@@ -9,8 +9,8 @@ use super::leases::LeasedKeys;
 use super::table::{Large, NewValue, RowHeader, RowNumber};
 use super::tombstones::Tombstones;
 use super::{
-    COPIED_STRING_BYTES_MAX, Class, Edit, EntryContext, HeldPops, PatchedString, Store,
-    StoredDeadline, StoredString, Value,
+    COPIED_STRING_BYTES_MAX, Edit, EntryContext, HeldPops, PatchedString, Store, StoredDeadline,
+    StoredString, Value,
 };
 use crate::config::limits::FLUSH_TOMBSTONES_MAX;
 use crate::kv::bytes::Bytes;
@@ -99,7 +99,7 @@ impl Store {
     pub(in crate::kv) fn remove(&mut self, entry: &mut EntryContext<'_>, key: &Bytes) {
         if let Some(row) = self.table.row_to_set(key) {
             if entry.is_notifying() && self.row(row).1.is_none() {
-                entry.notify(Class::Expired, "expired", key);
+                self.notify_expired(entry, key, self.table.get(row).found.deadline);
             }
             self.unlink(row);
         }

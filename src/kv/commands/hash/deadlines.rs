@@ -186,8 +186,8 @@ fn set_lifetime(hash: &mut FieldsMut<'_>, field: &[u8], lifetime: Lifetime) -> b
     true
 }
 
-/// Gives the lifetime to each existing field that `may_change`. Returns `None` for each absent field,
-/// and otherwise whether the field has changed.
+/// Gives the lifetime to each existing field that `may_change`. Returns `None` for each absent
+/// field, and otherwise whether the field has changed.
 fn set_lifetimes(
     writer: &mut Writer<'_, '_>,
     (key, fields): (&Bytes, &[Bytes]),
