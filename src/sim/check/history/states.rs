@@ -44,7 +44,11 @@ pub(super) fn check_state(
         compare(Action::Query(Query::Count))?;
         for key in model.view(database, index).all_keys() {
             let kind = compare(Action::Query(Query::Type { key: key.clone() }))?;
-            compare(read_all(&kind, key))?;
+            if let Reply::Map(pairs) = compare(read_all(&kind, key))?
+                && kind == Reply::Text("hash")
+            {
+                compare(read_deadlines(key, &pairs))?;
+            }
             for group in GROUPS.iter().filter(|_| kind == Reply::Text("stream")) {
                 let line = format!("XPENDING {} {group} - + 1000", key.escape_ascii());
                 compare(Action::Call(parse_call(&line)))?;
@@ -65,4 +69,14 @@ fn read_all(kind: &Reply, key: &Bytes) -> Action {
         _ => return Action::Query(Query::GetVersioned { key: key.clone() }),
     };
     Action::Call(parse_call(&format!("{name} {} {options}", key.escape_ascii())))
+}
+
+/// The read that returns the deadlines of a hash, given the result of HGETALL.
+fn read_deadlines(key: &Bytes, pairs: &[[Reply; 2]]) -> Action {
+    let mut line = format!("HPEXPIRETIME {} FIELDS {}", key.escape_ascii(), pairs.len());
+    for pair in pairs {
+        let [Reply::Value(field), _] = pair else { unreachable!("it equals the model's reply") };
+        line += &format!(" {}", field.escape_ascii());
+    }
+    Action::Call(parse_call(&line))
 }

@@ -23,6 +23,10 @@ impl TypedProfile {
             (Type::Hash, 1) => format!("HMGET {key} {}", self.elements(random).join(" ")),
             (Type::Hash, 2) => format!("HLEN {key}"),
             (Type::Hash, 3) => format!("HRANDFIELD {key} {count}"),
+            (Type::Hash, 4) if random.chance(5_000) => {
+                let name = random.pick(&["HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME"]);
+                format!("{name} {key} {}", expiring_fields(random, ""))
+            }
             (Type::Hash, _) => format!("HGETALL {key}"),
             (Type::List, 0) => format!("LINDEX {key} {start}"),
             (Type::List, 1) => format!("LLEN {key}"),
@@ -47,6 +51,7 @@ impl TypedProfile {
         let kind = self.any_type(random);
         let keys = [(); 3].map(|()| text(&self.key(random, kind)));
         match kind {
+            Type::Hash if random.chance(4_000) => self.deadline_call(random, &keys[0]),
             Type::Hash => self.hash_call(random, &keys),
             Type::List => self.list_call(random, &keys),
             Type::Set => self.set_call(random, &keys),
@@ -65,6 +70,33 @@ impl TypedProfile {
             3 => format!("HSETNX {key} {field} {}", self.element(random)),
             4 => format!("HINCRBY {key} {field} {}", position(random)),
             _ => format!("HDEL {key} {}", fields.join(" ")),
+        }
+    }
+
+    /// Mostly with a near deadline, so that fields expire while clients read and watch them.
+    fn deadline_call(&self, random: &mut Random, key: &str) -> String {
+        let at_ms = (self.deadline_ms + random.below(400).cast_signed() - 200).max(0);
+        let (name, option, time) = match random.below(10) {
+            0 => ("HEXPIRE", "EX", 1),
+            1 => ("HEXPIREAT", "EXAT", at_ms / 1000 + 1),
+            2 | 3 => ("HPEXPIREAT", "PXAT", at_ms),
+            _ => ("HPEXPIRE", "PX", random.pick(&[0, 10, 50, 50, 200, 500])),
+        };
+        let (expiry, fields) = (format!("{option} {time}"), expiring_fields(random, ""));
+        match random.below(12) {
+            0..5 => {
+                let condition = random.pick(&["", "", "", "FNX", "FXX"]);
+                let expiry = random.pick(&[&expiry, &expiry, &expiry, "KEEPTTL", ""]);
+                let value = element(random.below(COMMON_ELEMENTS));
+                format!("HSETEX {key} {condition} {expiry} {}", expiring_fields(random, &value))
+            }
+            5..9 => {
+                let condition = random.pick(&["", "", "", "NX", "XX", "GT", "LT"]);
+                format!("{name} {key} {time} {condition} {fields}")
+            }
+            9 => format!("HGETEX {key} {} {fields}", random.pick(&[&expiry, "PERSIST", ""])),
+            10 => format!("HGETDEL {key} {fields}"),
+            _ => format!("HPERSIST {key} {fields}"),
         }
     }
 
@@ -147,6 +179,14 @@ impl TypedProfile {
         let is_large = random.chance(self.large);
         random.below(if is_large { RUN_MAX } else { 4 })
     }
+}
+
+/// `FIELDS count` and a few fields, each followed by `value`. Only the common ones get deadlines,
+/// so that one entry removes all that are due.
+fn expiring_fields(random: &mut Random, value: &str) -> String {
+    let count = 1 + random.below(3);
+    let fields = (0..count).map(|_| format!(" {} {value}", element(random.below(COMMON_ELEMENTS))));
+    format!("FIELDS {count}{}", fields.collect::<String>())
 }
 
 /// Half of the elements are integers.

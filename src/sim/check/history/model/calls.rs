@@ -62,7 +62,7 @@ impl View<'_> {
             value if matches!(name, "HLEN" | "LLEN" | "SCARD" | "ZCARD" | "XLEN") => {
                 count(value.len())
             }
-            Value::Hash(hash) => hash::read(&hash, name, arguments, seen),
+            Value::Hash(hash) => hash::read(&hash, name, arguments, self.now(), seen),
             Value::List(list) => list::read(&list, name, arguments),
             Value::Set(set) => set::read(&set, name, arguments, seen),
             Value::SortedSet(set) => sorted_set::read(&set, name, arguments),
@@ -154,7 +154,9 @@ impl ReferenceModel {
     ) -> Typed<Reply> {
         let mut value = self.current().collection(name, key)?;
         let (outcome, is_written) = match &mut value {
-            Value::Hash(hash) => hash::write(Arc::make_mut(hash), name, arguments),
+            Value::Hash(hash) => {
+                hash::write(Arc::make_mut(hash), name, arguments, self.current().now())
+            }
             Value::List(list) => list::write(Arc::make_mut(list), name, arguments),
             Value::Set(set) => set::write(Arc::make_mut(set), name, arguments, seen),
             Value::SortedSet(set) => sorted_set::write(Arc::make_mut(set), name, arguments),

@@ -10,6 +10,7 @@
 //!   appeared or expired.
 //! - A ONCE is executed if it has the client's next sequence number, and otherwise answered from
 //!   the stored results.
+//! - The entry that reaches the deadline of a field deletes the field, which writes its key.
 //! - A collection other than a stream is never empty, and a key has one type.
 //!
 //! Where the specification leaves a choice, such as the members that SPOP removes, the model is
@@ -122,6 +123,7 @@ impl ReferenceModel {
         self.channels.published.clear();
         self.pop_id = None;
         self.discard_expired();
+        self.expire_fields();
     }
 
     /// Makes the last entry one that raises the cluster version.
@@ -138,6 +140,7 @@ impl ReferenceModel {
     pub fn set_time_offset(&mut self, offset_ms: i64) {
         self.timeline.set_offset(offset_ms);
         self.discard_expired();
+        self.expire_fields();
     }
 
     /// Whether the last entry's request is to be executed: it is not a duplicate, and not below its
@@ -207,6 +210,7 @@ impl ReferenceModel {
                 let index = self.index();
                 let keys = self.databases.values_mut().flat_map(BTreeMap::values_mut);
                 keys.for_each(|versions| versions.retain(|(written, _)| *written < index));
+                self.expire_fields(); // that was not the transaction's doing
                 return error_like(scripts::LIMIT_REACHED, seen);
             }
             outcomes.push(outcome);

@@ -1,6 +1,7 @@
 //! The model's queries on strings and keys, at any index.
 
 use super::super::timeline::Due;
+use super::hash::{Hash, Now};
 use super::{Record, ReferenceModel, Value, count, integer, value_of};
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
@@ -27,6 +28,22 @@ impl<'a> View<'a> {
         let (timeline, index) = (&self.model.timeline, self.index);
         let due = self.get(key)?.due.filter(|_| timeline.has_time_of_day(index))?;
         Some(timeline.log_ms(index) + timeline.ms_until(due, index))
+    }
+
+    /// Like `deadline_in_log_time`, for the field of a hash that expires first.
+    pub(in crate::sim::check::history) fn first_field_deadline(self, key: &Bytes) -> Option<i128> {
+        let (timeline, index) = (&self.model.timeline, self.index);
+        let deadlines = self.hash(key)?.values().filter_map(|field| field.due);
+        let left_ms = deadlines.map(|due| timeline.ms_until(due, index)).min()?;
+        timeline.has_time_of_day(index).then(|| timeline.log_ms(index) + left_ms)
+    }
+
+    pub(super) fn hash(self, key: &Bytes) -> Option<&'a Hash> {
+        if let Value::Hash(hash) = &self.get(key)?.value { Some(hash) } else { None }
+    }
+
+    pub(super) fn now(self) -> Now<'a> {
+        Now(&self.model.timeline, self.index)
     }
 
     /// Includes those that were written later.
