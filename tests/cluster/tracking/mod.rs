@@ -1,6 +1,7 @@
 //! Client-side caching: CLIENT TRACKING and its invalidations.
 
 mod failures;
+mod fields;
 mod modes;
 mod order;
 

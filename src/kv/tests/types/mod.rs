@@ -20,6 +20,7 @@ mod dump;
 mod entries;
 mod entry_budget;
 mod events;
+mod field_deadlines;
 mod full_store;
 mod hash;
 mod hostile;

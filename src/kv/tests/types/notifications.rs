@@ -154,3 +154,19 @@ fn the_setting_is_replicated_state_from_version_6() {
     assert!(render(&old.propose(setting("EA").proposal())).contains("version 6"));
     old.check_events("SET k v =>");
 }
+
+#[test]
+fn a_field_expires_with_hexpired_even_if_its_key_is_written_before_it_is_removed() {
+    let mut client = Client::notifying("Eghxn");
+    let fields: String = (0..2 * EXPIRED_PER_ENTRY_MAX).map(|it| format!(" {it} v")).collect();
+    client.messages(&format!("HSETEX a PX 100 FIELDS {}{fields}", 2 * EXPIRED_PER_ENTRY_MAX));
+    client.messages("HSET a stays v");
+    client.messages("HSETEX b PX 100 FIELDS 1 f v");
+    client.messages("HSETEX c PX 100 FIELDS 1 f v");
+    client.server.now_ms = 200;
+    client.check_events(
+        "HSET b f v => hexpired:a hexpired:b del:b new:b hset:b
+        HDEL a stays => hexpired:a hdel:a del:a
+        DEL none => hexpired:c del:c",
+    );
+}
