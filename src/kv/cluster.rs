@@ -7,7 +7,10 @@
 //! Entries before that one keep their old meaning, however often they are replayed. The module
 //! `since` lists the rules of each version.
 
+mod redis_version;
 pub(crate) mod since;
+
+pub(crate) use redis_version::RedisVersion;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -7,6 +7,7 @@ import threading
 import time
 
 import redis
+from redis.cache import CacheConfig
 
 from feed import check_feed
 from report import Report, addresses, same
@@ -329,6 +330,27 @@ def feed(protocol, key):
     check_feed(client(protocol).execute_command, key, subscribe)
 
 
+def client_side_cache(protocol, key):
+    """The library caches only if HELLO names Redis 7.4 or later."""
+    reader, writer = client(protocol, cache_config=CacheConfig()), client(protocol, 1)
+
+    def wait_for(expected):
+        deadline = time.monotonic() + 20
+        while (got := reader.hgetall(key)) != expected:
+            assert time.monotonic() < deadline, f"the cache still has {got}"
+            time.sleep(0.01)
+
+    same(writer.hset(key, mapping={"a": 1, "b": 2}), 2)
+    same(reader.hgetall(key), {b"a": b"1", b"b": b"2"})
+    same(reader.get_cache().size, 1)
+    same(writer.hset(key, "a", 3), 0)
+    wait_for({b"a": b"3", b"b": b"2"})
+    same(writer.hpexpire(key, 300, "a"), [1])
+    wait_for({b"b": b"2"})
+    same(writer.delete(key), 1)
+    wait_for({})
+
+
 def main():
     report = Report(f"redis-py {redis.__version__}")
     same(redis.__version__, sys.argv[1], "redis-py")
@@ -338,6 +360,7 @@ def main():
             key = f"{RUN}{function.__name__}:{protocol}:"
             report.check(f"{name} (RESP{protocol})", function, protocol, key)
         report.check(f"feed (RESP{protocol})", feed, protocol, RUN + "feed:", ours_only=True)
+    report.check("client-side cache", client_side_cache, 3, RUN + "cache", ours_only=True)
     report.check("as installed", as_installed, None, RUN + "default")
     report.end()
 

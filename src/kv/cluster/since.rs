@@ -135,3 +135,5 @@ pub(crate) const RENEWED_POPS: ClusterVersion = ClusterVersion::V9;
 pub(crate) const PEER_SECRET: ClusterVersion = ClusterVersion::V9;
 /// The fields of a hash may have deadlines.
 pub(crate) const FIELD_DEADLINES: ClusterVersion = ClusterVersion::V9;
+/// The server reports Redis 7.4, also to scripts.
+pub(crate) const REDIS_7_4: ClusterVersion = ClusterVersion::V9;

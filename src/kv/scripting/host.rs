@@ -400,6 +400,10 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 }
 
 impl Host for ScriptHost<'_, '_> {
+    fn redis_version(&self) -> crate::kv::cluster::RedisVersion {
+        self.entry.version.redis_version()
+    }
+
     fn call(&mut self, words: &[Bytes], resp: Resp) -> Result<RespValue, Limit> {
         let outcome = self.execute(words);
         match outcome.and_then(|it| Ok(self.hold_reply(&it).map(|()| it)?)) {

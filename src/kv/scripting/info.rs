@@ -3,7 +3,6 @@
 //! A script can store the text, so it is part of the log format, and has only the fields that are
 //! equal on every server. Anything about one process or its settings is left out.
 
-use super::lua::REDIS_VERSION;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::is;
@@ -14,8 +13,9 @@ use crate::kv::store::Databases;
 pub(super) fn reply(databases: &Databases, version: ClusterVersion, requested: &[Bytes]) -> Reply {
     let time_us = databases.first().clock().unix_ms().saturating_mul(1000);
     let bytes = databases.nominal_bytes(version);
+    let redis_version = version.redis_version().text;
     let sections = [
-        ("Server", format!("redis_version:{REDIS_VERSION}\r\nserver_time_usec:{time_us}\r\n")),
+        ("Server", format!("redis_version:{redis_version}\r\nserver_time_usec:{time_us}\r\n")),
         ("Memory", format!("used_memory:{bytes}\r\nmaxmemory_policy:noeviction\r\n")),
         ("Persistence", "loading:0\r\naof_enabled:1\r\n".to_owned()),
         // A script sees the latest state and may write, whichever server was asked.

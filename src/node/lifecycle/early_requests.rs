@@ -25,7 +25,7 @@ use crate::node::services::auth::passwords::Digest;
 use crate::protocol::acl::Rights;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::request::{ClientRequest, ServerCommand};
-use crate::protocol::{Introspection, Limits, Protocol, REDIS_VERSION, Session};
+use crate::protocol::{Introspection, Limits, Protocol, Session};
 
 const SET_UP_COMMANDS: [&str; 7] =
     ["HELLO", "AUTH", "SELECT", "CLIENT", "READONLY", "INFO", "QUIT"];
@@ -174,7 +174,9 @@ impl EarlySession {
             Step::Execute(Server(ServerCommand::Introspect(Introspection::Info { sections })))
                 if sections.iter().all(|it| is_one_of(it, &LOADING_SECTIONS)) =>
             {
-                let version = format!("redis_version:{REDIS_VERSION}");
+                // The cluster version is not known yet.
+                let version = ClusterVersion::LATEST.redis_version().text;
+                let version = format!("redis_version:{version}");
                 let lines = ["# Server", &version, "", "# Persistence", "loading:1"];
                 Verdict::Reply(Reply::Info(lines.map(String::from).into()))
             }

@@ -3,7 +3,6 @@
 use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help, unknown};
 use crate::kv::commands::{Arguments, CommandRow, commands, is};
-use crate::protocol::REDIS_VERSION;
 use crate::protocol::types::{AdminCommand, Introspection, Reply, excerpt};
 
 pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
@@ -87,8 +86,9 @@ fn background_save(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invo
 }
 
 /// LOLWUT. In Redis the arguments shape a picture above this line.
-fn versions(_: &Context<'_>, _: Arguments<'_>) -> Parsed<Invocation> {
+fn versions(context: &Context<'_>, _: Arguments<'_>) -> Parsed<Invocation> {
     let own = env!("CARGO_PKG_VERSION");
-    let line = format!("Raft Server {own}, compatible with Redis ver. {REDIS_VERSION}");
+    let redis = context.cluster_version.redis_version().text;
+    let line = format!("Raft Server {own}, compatible with Redis ver. {redis}");
     Ok(Invocation::Reply(Reply::Lines(vec![line])))
 }

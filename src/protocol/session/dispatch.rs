@@ -15,7 +15,7 @@ use crate::protocol::wire::{Framing, Protocol};
 use super::admit::Envelope;
 use super::sentinel::{self, Mode};
 use super::transaction::Transaction;
-use super::{Incoming, REDIS_VERSION, Session, Step};
+use super::{Incoming, Session, Step};
 
 const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client already \
     authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
@@ -288,9 +288,10 @@ impl Session {
     pub(super) fn hello(&mut self, Hello { version, name }: Hello, framing: Framing) -> Reply {
         self.version = version.unwrap_or(self.version);
         self.name = name.unwrap_or_else(|| self.name.clone());
+        let redis = self.cluster_version.redis_version();
         let mut fields = vec![
-            [text("server"), text("raft-server")],
-            [text("version"), text(REDIS_VERSION)],
+            [text("server"), text(redis.server)],
+            [text("version"), text(redis.text)],
             [text("proto"), Reply::Integer(self.protocol(framing).number())],
             [text("id"), integer(self.client_id)],
             [text("mode"), text(self.mode.name())],

@@ -49,9 +49,6 @@ use version::HeldRequest;
 /// The steps of [`Session::peak_bytes`]. Each applies up to a quarter of its size.
 const PEAK_STEP_BYTES: [usize; 3] = [1 << 20, 4 << 20, 16 << 20];
 
-/// The Redis version whose behavior the commands follow. Clients check it.
-pub const REDIS_VERSION: &str = "7.2.0";
-
 /// The server's side of one client connection: bytes in, requests out.
 #[derive(Clone, Debug)]
 pub struct Session {

@@ -143,6 +143,25 @@ fn the_limit_on_keys_applies_to_every_key_of_a_call_and_to_nothing_else() {
 }
 
 #[test]
+fn version_9_brings_field_deadlines_and_reports_redis_7_4() {
+    let lines = "HEXPIRE h 1,HPEXPIRE h 1,HEXPIREAT h 1,HPEXPIREAT h 1,HTTL h,HPTTL h,\
+        HEXPIRETIME h,HPEXPIRETIME h,HPERSIST h,HGETDEL h,HGETEX h,HSETEX h";
+    let mut server = Server::default();
+    for (version, name, redis) in [(8, "raft-server", "7.2.0"), (9, "redis", "7.4.0")] {
+        server.upgrade_to(ClusterVersion(version));
+        for line in lines.split(',') {
+            let value = if line.starts_with("HSETEX") { "v" } else { "" };
+            let reply = server.call(format!("{line} FIELDS 1 f {value}\n"));
+            assert_eq!(reply.contains("needs cluster version 9"), version < 9, "{line}: {reply}");
+            assert_eq!(reply.starts_with('-'), version < 9, "{line}: {reply}");
+        }
+        let hello = server.call("HELLO\n");
+        assert!(hello.contains(&format!("+server\n+{name}\n+version\n+{redis}\n")), "{hello}");
+        assert!(server.call("LOLWUT\n").contains(redis));
+    }
+}
+
+#[test]
 fn command_and_help_describe_calls() {
     expect(
         &mut Server::default(),

@@ -1,6 +1,7 @@
 //! What a script exchanges with the server.
 
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::{ClusterVersion, RedisVersion};
 
 /// The reply to a command, or the result of a script: a value of RESP3.
 #[derive(Clone, Debug, PartialEq)]
@@ -75,6 +76,11 @@ pub(crate) trait Host {
 
     /// `redis.acl_check_cmd`. The error is for an unknown command or a wrong number of arguments.
     fn is_permitted(&self, words: &[Bytes]) -> Result<bool, Vec<u8>>;
+
+    /// `redis.REDIS_VERSION`
+    fn redis_version(&self) -> RedisVersion {
+        ClusterVersion::LATEST.redis_version()
+    }
 
     /// `redis.log`, with a level from 0 for debug to 3 for warning.
     fn log(&mut self, level: u8, message: &[u8]);

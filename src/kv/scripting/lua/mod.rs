@@ -51,9 +51,6 @@ use interpreter::Interpreter;
 use meter::Halt;
 pub(crate) use meter::{STEPS_PER_MS, light_steps};
 
-/// The version of Redis that scripts see. Part of the log format.
-pub(crate) const REDIS_VERSION: &str = "7.2.0";
-
 thread_local! {
     /// Only a cache: no result depends on whether it exists, or on what it has run.
     static INTERPRETER: Cell<Option<Interpreter>> = const { Cell::new(None) };

@@ -165,10 +165,7 @@ fn a_script_sees_what_a_client_would_and_nothing_that_differs_between_servers() 
         (lines("MEMORY USAGE"), "-ERR Wrong number of args calling Redis command from script"),
         (lines("MEMORY STATS"), "-ERR This Redis command is not allowed from script"),
         (lines("INFO cpu"), "\"\""),
-        (
-            eval("return redis.call('INFO'):match('redis_version:(%S+)')"),
-            crate::kv::scripting::lua::REDIS_VERSION,
-        ),
+        (eval("return redis.call('INFO'):match('redis_version:(%S+)')"), "7.4.0"),
         (
             eval("return redis.call('INFO', 'keyspace'):match('db3:(%S+)')"),
             "keys=1,expires=0,avg_ttl=0",
@@ -310,4 +307,16 @@ fn below_version_6_a_script_changes_nothing() {
     let mut client = Client { server: Server::at(ClusterVersion::V1), ..Client::new() };
     assert_eq!(client.call(lines("SET k v")), "-ERR this command needs cluster version 6");
     assert_eq!(client.server.machine.scripts().state_hash(), None);
+}
+
+/// One thread runs all of these, and so one cached interpreter.
+#[test]
+fn a_script_sees_the_redis_version_of_its_entry() {
+    let text = "local info = redis.call('INFO'):match('redis_version:(%S+)')
+        return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM, info}";
+    let (old, new) = ("[7.2.0 :459264 7.2.0]", "[7.4.0 :459776 7.4.0]");
+    for (version, expected) in [(8, old), (9, new), (8, old), (6, old), (9, new)] {
+        let server = Server::raised_to(ClusterVersion(version));
+        assert_eq!(Client { server, ..Client::new() }.call(eval(text)), expected);
+    }
 }

@@ -16,7 +16,6 @@ use crate::node::commands::saving::last_save_unix_s;
 use crate::node::commands::status::status;
 use crate::node::context::Node;
 use crate::node::ext::sentinel::topology::topology;
-use crate::protocol::REDIS_VERSION;
 use crate::protocol::introspect::StatusReport;
 
 /// A section's name, and the function that makes its lines.
@@ -174,8 +173,9 @@ fn server_section(node: &Node, mode: &str, listen: &str) -> Vec<String> {
     let time_of_day_ms = node.server.read(|server| {
         server.log_time().0.saturating_add_signed(server.cluster().time_offset_ms().unwrap_or(0))
     });
+    let version = node.server.read(|server| server.cluster().version());
     vec![
-        format!("redis_version:{REDIS_VERSION}"),
+        format!("redis_version:{}", version.redis_version().text),
         "redis_git_sha1:00000000".to_owned(), // what Redis shows if it does not know
         "redis_git_dirty:0".to_owned(),
         format!("redis_mode:{mode}"),

@@ -12,6 +12,7 @@ use super::arguments::{self, Arguments, as_number, until_zero};
 use super::cost::{self, Buffer};
 use super::{errors, numbers};
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::{ClusterVersion, RedisVersion};
 use crate::kv::scripting::lua::{Host, Resp, RespValue, meter};
 
 const CONSTANTS: [(&str, i64); 10] = [
@@ -24,7 +25,7 @@ const CONSTANTS: [(&str, i64); 10] = [
     ("REPL_SLAVE", 2),
     ("REPL_REPLICA", 2),
     ("REPL_ALL", 3),
-    ("REDIS_VERSION_NUM", 0x07_02_00),
+    ("REDIS_VERSION_NUM", 0), // set later; this place decides the order of `pairs(redis)`
 ];
 
 /// The numbers of functions in `commands.lua`. The first is `redis.call`.
@@ -40,6 +41,8 @@ pub(super) struct Library {
     /// Holds the function that `commands.lua` calls.
     slot: Table,
     resp: Rc<Cell<Resp>>,
+    /// The version that `table` shows.
+    version: Cell<RedisVersion>,
 }
 
 impl Library {
@@ -48,7 +51,8 @@ impl Library {
         for (name, value) in CONSTANTS {
             table.raw_set(name, value)?;
         }
-        table.raw_set("REDIS_VERSION", crate::kv::scripting::lua::REDIS_VERSION)?;
+        let version = Cell::new(ClusterVersion::V6.redis_version());
+        set_version(&table, version.get())?;
         arguments::define(
             lua,
             &table,
@@ -68,7 +72,7 @@ impl Library {
         let slot = lua.create_sequence_from([false])?;
         let wrappers = lua.load(include_str!("commands.lua")).set_name(errors::LIBRARY_CHUNK);
         wrappers.call::<()>((&table, &slot))?;
-        Ok(Library { table, slot, resp })
+        Ok(Library { table, slot, resp, version })
     }
 
     pub(super) fn table(&self) -> &Table {
@@ -83,6 +87,10 @@ impl Library {
         script: impl FnOnce() -> Result<R>,
     ) -> Result<R> {
         self.resp.set(Resp::Two);
+        if self.version.get() != host.redis_version() {
+            set_version(&self.table, host.redis_version())?;
+            self.version.set(host.redis_version());
+        }
         let mut link = Link { host, resp: &self.resp, words: Words::new() };
         lua.scope(|scope| {
             let function = scope.create_function_mut(|lua, all| link.dispatch(lua, all))?;
@@ -94,6 +102,12 @@ impl Library {
     pub(super) fn to_reply(&self, lua: &Lua, result: &Value) -> Result<RespValue> {
         to_reply::convert(lua, result, self.resp.get())
     }
+}
+
+/// The text goes first, because only it can fail, for lack of memory.
+fn set_version(table: &Table, version: RedisVersion) -> Result<()> {
+    table.raw_set("REDIS_VERSION", version.text)?;
+    table.raw_set("REDIS_VERSION_NUM", version.number)
 }
 
 /// The running script's connection to the server.
