@@ -22,6 +22,7 @@ mod entry_budget;
 mod events;
 mod field_deadlines;
 mod full_store;
+mod geo;
 mod hash;
 mod hostile;
 mod hyperloglog;
