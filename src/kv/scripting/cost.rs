@@ -108,7 +108,9 @@ pub(super) fn charge_write(
 ) -> Result<Write, Exceeded> {
     let is = |category| parsed.spec.is_in(category);
     let (stores, arguments) = (parsed.action.needs_space(), words.len().saturating_sub(2));
-    let are_pairs = stores && (is(AclCategory::Hash) || is(AclCategory::SortedSet));
+    // The deadline of a field counts as an element too.
+    let is_plain_hash = is(AclCategory::Hash) && !parsed.spec.has(Flag::SetsDeadline);
+    let are_pairs = stores && (is_plain_hash || is(AclCategory::SortedSet));
     let element_words = if is(AclCategory::Geo) { 3 } else { 1 + usize::from(are_pairs) };
     let elements = (arguments / element_words).max(1);
     let is_sorted_set = is(AclCategory::SortedSet) || is(AclCategory::Geo);

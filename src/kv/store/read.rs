@@ -61,7 +61,7 @@ impl Store {
     /// and keeps them until one of these keys is written. Commands use `find` instead.
     pub fn get(&self, key: &[u8]) -> Option<&Versioned> {
         let (row, _) = self.find_row(key)?;
-        Some(self.table.unpacked(row).1)
+        Some(&self.table.unpacked(row).1)
     }
 
     /// An upper bound on the index of the last entry that wrote or deleted this key or changed its

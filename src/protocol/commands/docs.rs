@@ -253,6 +253,7 @@ fn kind(name: &str) -> &'static str {
         "score" | "weight" => "double",
         "longitude" | "latitude" | "radius" | "width" | "height" => "double",
         "glob" => "pattern",
+        "numfields" => "integer",
         "seconds" | "milliseconds" | "number" | "n" | "index" | "offset" | "count" | "start"
         | "end" | "cursor" | "version" | "sequence" | "numkeys" | "stop" | "rank" => "integer",
         _ => "string",

@@ -9,8 +9,7 @@ use crate::kv::commands::is;
 
 const COMMANDS: &str = "\
     bgrewriteaof debug \
-    failover fcall fcall_ro hexpire \
-    hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl \
+    failover fcall fcall_ro \
     migrate pfdebug pfselftest psync \
     replconf replicaof restore-asking shutdown slaveof sync";
 
@@ -34,8 +33,8 @@ const NEWER_COMMANDS: &str = "\
     armset arnext arop arring arscan arseek arset client|capa client|import-source \
     cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations cluster|migrateslots \
     cluster|migration cluster|slot-stats cluster|syncslots clusterscan commandlog commandlog|get \
-    commandlog|help commandlog|len commandlog|reset digest hgetdel hgetex hotkeys \
-    hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop hsetex increx \
+    commandlog|help commandlog|len commandlog|reset digest hotkeys \
+    hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop increx \
     script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange \
     vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack";
 
@@ -63,7 +62,7 @@ pub fn contains(name: &[u8]) -> bool {
 
 /// The feature that a command belongs to, if that is left out on purpose.
 pub fn left_out_feature(command: &[u8]) -> Option<&'static str> {
-    let features = [("fcall", "functions"), ("h", "expiry times of hash fields")];
+    let features = [("fcall", "functions")];
     let has_prefix = |prefix: &str| command.get(..prefix.len()).is_some_and(|it| is(it, prefix));
     let (_, feature) = features.into_iter().find(|(prefix, _)| has_prefix(prefix))?;
     (contains(command) && !command.contains(&b'|')).then_some(feature)

@@ -204,7 +204,7 @@ fn command_and_help_describe_calls() {
 
 #[test]
 fn what_is_left_out_says_so() {
-    for line in ["FCALL f 0", "FUNCTION LOAD x", "MODULE LOAD x", "HTTL k"] {
+    for line in ["FCALL f 0", "FUNCTION LOAD x", "MODULE LOAD x"] {
         let reply = replies(resp(line));
         assert!(reply.starts_with("-ERR unknown ") && reply.contains("left out"), "{reply}");
     }

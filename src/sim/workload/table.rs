@@ -138,6 +138,7 @@ fn line_of(spec: &Spec, random: &mut Random) -> String {
     for (position, part) in parts.iter().enumerate() {
         words.push(match *part {
             "numkeys" => parts[position + 1..].iter().take_while(is_key).count().to_string(),
+            "numfields" => parts.iter().filter(|it| **it == "field").count().to_string(),
             _ if is_key(&part) => {
                 let is_typed = TYPES.contains(&spec.section) && random.chance(8_000);
                 let section = if is_typed { spec.section } else { random.pick(&TYPES) };

@@ -28,6 +28,13 @@ HSETNX hash member value; HGET hash member; HMGET hash {member}; HGETALL hash; H
 HVALS hash; HDEL hash {member}; HEXISTS hash member; HLEN hash; HSTRLEN hash member
 HINCRBY hash member integer; HINCRBYFLOAT hash member float; HRANDFIELD hash 9999 [WITHVALUES]
 HSCAN hash 0 COUNT 99999 [MATCH glob] [NOVALUES]; HDEL hash members
+HPEXPIREAT hash deadline [NX|XX|GT|LT] named; HEXPIREAT hash 1|4000000000 [NX|XX|GT|LT] named
+HEXPIRE|HPEXPIRE hash 0|-1|99999999999999 [NX|XX|GT|LT] named; HPERSIST hash named
+HEXPIRETIME|HPEXPIRETIME|HTTL|HPTTL hash named; HGETDEL hash named; HGETEX hash [expiry] named
+HSETEX hash [FNX|FXX] [expiry] assigned; HSETEX hash expiry assigned; HGETEX hash PERSIST named
+HSETEX hash KEEPTTL assigned; HGETEX hash named [expiry] [expiry]; HSETEX hash assigned [FXX] [FNX]
+HSETEX timed [EX|PX 90000000] assigned; HEXPIRE|HPEXPIRE timed 90000000 [NX|XX] named
+HTTL|HPTTL timed named; HGETEX timed EX|PX 90000000 named; HGETDEL timed named
 
 LPUSH list {member}; RPUSH list {member}; LPUSHX list {member}; RPUSHX list {member}
 RPUSH list members; LPOP list [count]; RPOP list [count]; LMPOP 2 list list LEFT|RIGHT [COUNT count]
@@ -92,6 +99,8 @@ XAUTOCLAIM stream group consumer idle first [COUNT count] [JUSTID]
 # differently from Redis are in differential.py.
 VALKEY_TEMPLATES = """
 SET string small; SET string value PXAT deadline; HSET hash {member value}; DEL any
+HSETEX hash NX|XX [FNX|FXX] [PXAT deadline] assigned; HPEXPIRETIME hash named
+HPEXPIREAT hash deadline XX GT|LT named; HPEXPIREAT hash deadline named
 DELIFEQ string small; DELIFEQ any value
 ZADD zset {score member}; ZADD zset scored; ZSCAN zset 0 COUNT 99999 [MATCH glob] NOSCORES
 GEOADD places located; GEOSEARCH places [center] BYPOLYGON polygon selection details
@@ -100,6 +109,9 @@ GEOSEARCH places BYPOLYGON polygon [shape]; GEOSEARCHSTORE near places BYPOLYGON
 
 # Parts of templates. One of the alternatives is chosen.
 PHRASES = {
+    "named": ["FIELDS 1 member", "FIELDS 2 member member", "FIELDS 3 a b member"],
+    "assigned": ["FIELDS 1 member value", "FIELDS 2 a value member value"],
+    "expiry": ["PXAT deadline", "PXAT deadline", "EXAT 4000000000", "PXAT 1", "EX 0"],
     "center": ["FROMMEMBER place", "FROMLONLAT position"],
     "shape": ["BYRADIUS circle", "BYBOX length length unit"],
     "circle": ["length unit"],
@@ -142,6 +154,7 @@ class Commands:
     def __init__(self, random, templates=TEMPLATES):
         self.random = random
         self.templates = [it.strip() for it in re.split(r"[;\n]", templates) if it.strip()]
+        self.is_for_valkey = templates == VALKEY_TEMPLATES
         self.last_ms = 0
         choice, between = random.choice, random.randint
         self.generators = {
@@ -187,6 +200,9 @@ class Commands:
         """One command."""
         words = self.expand(self.random.choice(self.templates))
         is_fragile = re.search(FRAGILE, words[0]) or "weight" in repr(words)
+        if "FIELDS" in words:
+            # Valkey has errors of its own, and a damaged duration might end during the run.
+            is_fragile = self.is_for_valkey or "timed" in words
         if self.random.random() > 0.05 or len(words) < 2 or is_fragile or "names" in words:
             return words
         position = self.random.randrange(1, len(words))

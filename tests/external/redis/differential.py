@@ -54,6 +54,9 @@ def normalize(command, reply):
         kind, contents = without_negative_zero(reply)
     if not isinstance(contents, list):
         return kind, contents
+    if name in ("HTTL", "HPTTL"):
+        # The two servers run one after the other, so only the magnitude is the same.
+        return kind, [(it, left if left < 0 else f"{left:.1e}") for it, left in contents]
     if name == "XINFO" and command[1] == "STREAM":
         return kind, servers.comparable_stream(contents)
     if name == "XINFO":
@@ -115,8 +118,19 @@ def compare_replies(commands, expected, found):
     return None
 
 
+def state(port):
+    """The contents, and the absolute deadlines of the fields of each hash."""
+    found, client = servers.contents(port, with_activity=True), servers.Client(port)
+    for (database, key), (kind, pairs, _) in list(found.items()):
+        if kind == b"hash" and key != b"timed":
+            fields = [field for (_, field), _ in pairs]
+            read = ("HPEXPIRETIME", key, "FIELDS", len(fields), *fields)
+            found[database, key] += (client.pipeline([("SELECT", database), read])[1],)
+    return found
+
+
 def compare_states(redis_port, port):
-    expected, found = (servers.contents(it, with_activity=True) for it in (redis_port, port))
+    expected, found = state(redis_port), state(port)
     for key in sorted(expected.keys() | found.keys()):
         if expected.get(key) != found.get(key):
             return f"key {key}:\n  Redis {show(expected.get(key))}\n  ours  {show(found.get(key))}"

@@ -23,6 +23,7 @@ const AREAS: [(&str, &[&str]); 10] = [
             "snapshot_v8.txt",
             "snapshot_v8_leases.txt",
             "snapshot_v9.txt",
+            "snapshot_v9_fields.txt",
             "snapshot_replies.txt",
         ],
     ),

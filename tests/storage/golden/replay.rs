@@ -192,6 +192,7 @@ fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
         "v7_patched",
         "v8",
         "v8_leases",
+        "v9_fields",
         "v9_geo",
         "v9",
     ];

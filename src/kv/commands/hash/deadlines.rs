@@ -15,54 +15,55 @@ use crate::kv::request::Deadline;
 
 pub(in crate::kv::commands) const COMMANDS: &[CommandRow] = commands! {
     since V9 in Hash;
-    "HEXPIRE" "key seconds [NX|XX|GT|LT] FIELDS count field [field ...]", at_least(5),
+    "HEXPIRE" "key seconds [NX|XX|GT|LT] FIELDS numfields field [field ...]", at_least(5),
         Grow(|writer, arguments| expire(writer, arguments, EX)),
         [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline,
         "sets the fields' time to live in seconds",
         help: EXPIRE_HELP;
-    "HPEXPIRE" "key milliseconds [NX|XX|GT|LT] FIELDS count field [field ...]", at_least(5),
+    "HPEXPIRE" "key milliseconds [NX|XX|GT|LT] FIELDS numfields field [field ...]", at_least(5),
         Grow(|writer, arguments| expire(writer, arguments, PX)),
         [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline,
         "sets the fields' time to live in milliseconds",
         help: EXPIRE_HELP;
-    "HEXPIREAT" "key seconds [NX|XX|GT|LT] FIELDS count field [field ...]", at_least(5),
+    "HEXPIREAT" "key seconds [NX|XX|GT|LT] FIELDS numfields field [field ...]", at_least(5),
         Grow(|writer, arguments| expire(writer, arguments, EXAT)),
         [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline,
         "sets the fields' expiry as a Unix time in seconds",
         help: EXPIRE_HELP;
-    "HPEXPIREAT" "key milliseconds [NX|XX|GT|LT] FIELDS count field [field ...]", at_least(5),
+    "HPEXPIREAT" "key milliseconds [NX|XX|GT|LT] FIELDS numfields field [field ...]", at_least(5),
         Grow(|writer, arguments| expire(writer, arguments, PXAT)),
         [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline,
         "sets the fields' expiry as a Unix time in milliseconds",
         help: EXPIRE_HELP;
-    "HTTL" "key FIELDS count field [field ...]", at_least(4),
+    "HTTL" "key FIELDS numfields field [field ...]", at_least(4),
         Read(|reader, arguments| time_to_live(reader, arguments, EX)),
         [Read Hash Fast] [At(0): Read] Arguments,
         "returns the seconds until each field expires; -1 never, -2 no such field";
-    "HPTTL" "key FIELDS count field [field ...]", at_least(4),
+    "HPTTL" "key FIELDS numfields field [field ...]", at_least(4),
         Read(|reader, arguments| time_to_live(reader, arguments, PX)),
         [Read Hash Fast] [At(0): Read] Arguments,
         "like HTTL, in milliseconds";
-    "HEXPIRETIME" "key FIELDS count field [field ...]", at_least(4),
+    "HEXPIRETIME" "key FIELDS numfields field [field ...]", at_least(4),
         Read(|reader, arguments| time_to_live(reader, arguments, EXAT)),
         [Read Hash Fast] [At(0): Read] Arguments,
         "like HTTL, as a Unix time in seconds";
-    "HPEXPIRETIME" "key FIELDS count field [field ...]", at_least(4),
+    "HPEXPIRETIME" "key FIELDS numfields field [field ...]", at_least(4),
         Read(|reader, arguments| time_to_live(reader, arguments, PXAT)),
         [Read Hash Fast] [At(0): Read] Arguments,
         "like HTTL, as a Unix time in milliseconds";
-    "HPERSIST" "key FIELDS count field [field ...]", at_least(4), Shrink(persist),
+    "HPERSIST" "key FIELDS numfields field [field ...]", at_least(4), Shrink(persist),
         [Write Hash Fast] [At(0): Write] Arguments,
         "removes each field's expiry: 1 if removed, -1 if there was none, -2 no such field";
-    "HGETDEL" "key FIELDS count field [field ...]", at_least(4), Shrink(get_and_delete),
+    "HGETDEL" "key FIELDS numfields field [field ...]", at_least(4), Shrink(get_and_delete),
         [Write Hash Fast] [At(0): ReadAndWrite] Element,
         "returns the values of the fields, and deletes them";
-    "HGETEX" "key [EX|PX|EXAT|PXAT time | PERSIST] FIELDS count field [field ...]", at_least(4),
-        Grow(get_and_expire),
+    "HGETEX" "key [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|PERSIST] \
+        FIELDS numfields field [field ...]", at_least(4), Grow(get_and_expire),
         [Write Hash Fast] [At(0): ReadAndWrite] Element + SetsDeadline + RepeatsValues,
         "returns the values of the fields, and changes their expiry";
-    "HSETEX" "key [NX|XX] [FNX|FXX] [EX|PX|EXAT|PXAT time | KEEPTTL] FIELDS count field value \
-        [field value ...]", at_least(5), Grow(set_and_expire),
+    "HSETEX" "key [NX|XX] [FNX|FXX] \
+        [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL] \
+        FIELDS numfields field value [field value ...]", at_least(5), Grow(set_and_expire),
         [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline,
         "sets the fields and their expiry: 1 if set, otherwise 0",
         help: &[
@@ -108,7 +109,7 @@ fn lifetime(
     Ok(lifetime.ok_or(InvalidRequest::ExpireTime { command: Some(arguments.command()) })?)
 }
 
-/// Reads `FIELDS count field...`, which must be all that is left.
+/// Reads `FIELDS numfields field...`, which must be all that is left.
 fn only_fields(mut arguments: Arguments<'_>) -> Result<&[Bytes], Failure> {
     if !arguments.keyword("FIELDS") {
         let text = "Mandatory argument FIELDS is missing or not at the right position";
@@ -120,7 +121,7 @@ fn only_fields(mut arguments: Arguments<'_>) -> Result<&[Bytes], Failure> {
     Ok(arguments.rest())
 }
 
-/// Reads `FIELDS count` and `width` arguments for each field, with options on either side. `option`
+/// Reads `FIELDS numfields` and `width` arguments for each field, with options on either side. `option`
 /// consumes one option, or returns `false`.
 fn fields_among_options<'a>(
     mut arguments: Arguments<'a>,

@@ -67,8 +67,9 @@ pub(super) fn pick(random: &Random, words: &str) -> Bytes {
     }
 }
 
-/// The usage of a geo command with one center, one shape and at most one destination.
-fn geo_usage(spec: &Spec, random: &Random) -> String {
+/// The usage with one of each set of alternatives that have several words, such as a geo command
+/// with one center, one shape and at most one destination.
+fn with_chosen_phrases(spec: &Spec, random: &Random) -> String {
     let parts = spec.usage.split_inclusive(['[', ']']).map(|part| {
         if !part.contains('|') || !part.contains(' ') {
             return part.to_owned();
@@ -84,7 +85,8 @@ fn geo_usage(spec: &Spec, random: &Random) -> String {
 pub(super) fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
     let (mut words, mut is_skipped, mut depth) = (Vec::new(), false, 0);
     let is_geo = spec.section == Section::Geo;
-    let usage = if is_geo { &geo_usage(spec, random) } else { spec.usage };
+    let has_phrases = is_geo || spec.usage.contains("numfields");
+    let usage = if has_phrases { &with_chosen_phrases(spec, random) } else { spec.usage };
     for token in usage.split_whitespace() {
         if depth == 0 {
             is_skipped = token.starts_with('[') && random.below(2) == 0;
@@ -94,7 +96,7 @@ pub(super) fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
         let choices = match &name[..] {
             _ if is_skipped => continue,
             b"..." => continue,
-            b"numkeys" => "1 2",
+            b"numkeys" | b"numfields" => "1 2",
             b"min" | b"max" => "- + [1 (1 0 1 inf",
             b"old" => "1 12 12",
             b"unit" => "M KM FT MI",
@@ -190,6 +192,7 @@ fn no_call_panics_fails_halfway_or_writes_to_a_key_that_it_does_not_name() {
     client.check("LEASE GRANT 9000 \n LEASE GRANT 9000 \n LOCK lock 1 LEASE 2 => :4");
     client.check("LOCKQUEUE lock 1 LEASE 3 WAIT 0 => [:5]");
     client.check(&SETUP.replace("LONG", LONG));
+    client.check("HEXPIRE hash 9 FIELDS 2 0 1 \n HEXPIRE hash2 9 FIELDS 1 1");
     client.check("RPUSH list held");
     client.pop(1, "RPOP list");
     let start = &client.server.machine;

@@ -83,6 +83,21 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "GEOSEARCHSTORE own:h $g FROMMEMBER m BYBOX 1 1 m",
         ],
     ),
+    (
+        "yy-y-",
+        &[
+            "HTTL $b FIELDS 1 f", "HPTTL $b FIELDS 1 f", "HEXPIRETIME $b FIELDS 1 f",
+            "HPEXPIRETIME $b FIELDS 1 f",
+        ],
+    ),
+    (
+        "-y--y",
+        &[
+            "HEXPIRE $b 9 FIELDS 1 f", "HPEXPIRE $b 9 FIELDS 1 f", "HEXPIREAT $b 9 FIELDS 1 f",
+            "HPEXPIREAT $b 9 FIELDS 1 f", "HPERSIST $b FIELDS 1 f", "HSETEX $b FIELDS 1 f v",
+        ],
+    ),
+    ("-y---", &["HGETDEL $b FIELDS 1 f", "HGETEX $b FIELDS 1 f"]),
     ("yy-y-", &["PFCOUNT own:p $q"]),
     ("-y--y", &["PFADD $p 1"]),
     ("-y---", &["PFMERGE $p own:q", "PFMERGE own:p $q"]),

@@ -51,6 +51,10 @@ pub fn draw(command: &Command, dataset: &Dataset<'_>, random: &mut Rng) -> Vec<W
     if let Some(KeyCount { position, keys }) = draw.key_count {
         draw.words[position] = Word::fixed(&keys.to_string());
     }
+    if let Some(at) = draw.words.iter().position(|it| it.render(0) == b"FIELDS") {
+        let width = if command.name == "hsetex" { 2 } else { 1 };
+        draw.words[at + 1] = Word::fixed(&((draw.words.len() - at - 2) / width).to_string());
+    }
     draw.words
 }
 
@@ -173,6 +177,7 @@ fn choices(argument: &str, command: &str) -> &'static [&'static str] {
         "prefix" | "from" => &["a", "s"],
         "to" => &["z"],
         "seconds" => &["100000"],
+        "milliseconds" if command.starts_with('h') => &["100", "100000000"],
         "timeout" => &["0.001"],
         "command" => &["DEL"],
         _ => &["1", "2"],

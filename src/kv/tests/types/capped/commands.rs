@@ -38,6 +38,7 @@ pub(super) fn populate(client: &mut Client, len: usize) {
         run(&format!("SADD set-{size}"), &elements);
         run(&format!("PFADD counter-{size}"), &elements);
         run(&format!("HSET hash-{size}"), &pairs);
+        run(&format!("HSETEX expiring-{size} EX 9999 FIELDS {len}"), &pairs);
         run(&format!("ZADD zset-{size}"), &pairs);
         for (at, pair) in pairs.chunks(2).enumerate().take(len.div_ceil(4).max(WIDE_LEN)) {
             run(&format!("XADD stream-{size} {}", at + 1), pair);
@@ -84,7 +85,7 @@ fn is_key(word: &Bytes) -> bool {
 /// Mostly of the type that the command works on, and large.
 fn key(spec: &Spec, random: &Random) -> Bytes {
     let types = match spec.section {
-        Section::Hash => "hash",
+        Section::Hash => "hash expiring",
         Section::List => "list",
         Section::Set => "set",
         Section::SortedSet => "zset zset zset set",
@@ -92,7 +93,7 @@ fn key(spec: &Spec, random: &Random) -> Bytes {
         Section::Stream => "stream",
         Section::Bitmap => "string",
         Section::HyperLogLog => "counter",
-        _ => "string string string hash list set zset stream",
+        _ => "string string string hash expiring list set zset stream",
     };
     let size = ["", "-long", "-long", "-wide"][random.below(4)];
     [&pick(random, types), size.as_bytes()].concat().into()
@@ -118,6 +119,12 @@ fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
     if let Some(at) = count_at.filter(|at| *at < words.len() && random.below(8) > 0) {
         words[at] = words[at + 1..].iter().take_while(|it| is_key(it)).count().to_string().into();
     }
+    let fields_at = words.iter().position(|it| **it == *b"FIELDS").map(|at| at + 1);
+    if let Some(at) = fields_at.filter(|at| *at < words.len() && random.below(8) > 0) {
+        let width = if spec.usage.contains("field value") { 2 } else { 1 };
+        words[at] = ((words.len() - at - 1) / width).to_string().into();
+    }
+    let count_at = count_at.or(fields_at);
     // A long command would hardly ever be valid if each of its words could be replaced.
     let odds = words.len().max(4);
     for (at, word) in words.iter_mut().enumerate() {
