@@ -7,10 +7,7 @@
 //! Entries before that one keep their old meaning, however often they are replayed. The module
 //! `since` lists the rules of each version.
 
-mod redis_version;
 pub(crate) mod since;
-
-pub(crate) use redis_version::RedisVersion;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::budget::EntryBudget;
 pub use super::budget::{MemberBudgets, MemberLimits};
 use super::digest::{Digest, Kind};
+use super::redis_version::RedisVersion;
 use super::roster::{Roster, RosterChange};
 use super::validate::{Validation, ensure};
 use crate::config::naming::list;
@@ -50,6 +48,10 @@ impl ClusterVersion {
     /// Whether every rule that this build knows holds at this version.
     pub(crate) fn is_latest(self) -> bool {
         self >= ClusterVersion::LATEST
+    }
+
+    pub(crate) fn redis_version(self) -> RedisVersion {
+        if self >= since::REDIS_7_4 { RedisVersion::LATEST } else { RedisVersion::OLD }
     }
 
     /// Whether this build can execute entries at this version. Only development builds wrote the

@@ -43,6 +43,7 @@
 //! | `collections` | the data structures of hashes, lists, sets, sorted sets and streams |
 //! | `rdb` | Redis' serialization format, for DUMP, RESTORE, `import` and `export` |
 //! | `clock` | the two replicated clocks that deadlines refer to |
+//! | `redis_version` | the version of Redis that the server reports |
 //! | `numeral` | reads floating-point numbers alike on every host |
 //! | `bytes`, `database`, `digest`, `validate` | basic types, stable hashes, checks on loading |
 //! | `access`, `arity`, `command_flags` | a command's rights, arguments and other properties |
@@ -72,6 +73,7 @@ pub(crate) mod rdb;
 pub(crate) mod read_context;
 mod read_keys;
 mod reads;
+mod redis_version;
 pub(crate) mod reply;
 pub(crate) mod request;
 pub(crate) mod restore_index;

@@ -24,7 +24,7 @@ const LAYERS: [(&str, &[&str]); 35] = [
     ),
     ("raft", &[]),
     ("kv::numeral", &[]),
-    ("kv::scripting::lua", &["kv::numeral", "kv::bytes::Bytes"]),
+    ("kv::scripting::lua", &["kv::numeral", "kv::bytes::Bytes", "kv::redis_version"]),
     ("kv::rdb", &[]),
     ("kv", &["kv::scripting::lua", "kv::numeral", "kv::rdb"]),
     (

@@ -400,7 +400,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 }
 
 impl Host for ScriptHost<'_, '_> {
-    fn redis_version(&self) -> crate::kv::cluster::RedisVersion {
+    fn redis_version(&self) -> crate::kv::redis_version::RedisVersion {
         self.entry.version.redis_version()
     }
 

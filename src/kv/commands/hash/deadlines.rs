@@ -53,7 +53,7 @@ pub(in crate::kv::commands) const COMMANDS: &[CommandRow] = commands! {
         "like HTTL, as a Unix time in milliseconds";
     "HPERSIST" "key FIELDS numfields field [field ...]", at_least(4), Shrink(persist),
         [Write Hash Fast] [At(0): Write] Arguments,
-        "removes each field's expiry: 1 if removed, -1 if there was none, -2 no such field";
+        "removes each field's expiry: 1 if removed, -1 if none, -2 no such field";
     "HGETDEL" "key FIELDS numfields field [field ...]", at_least(4), Shrink(get_and_delete),
         [Write Hash Fast] [At(0): ReadAndWrite] Element,
         "returns the values of the fields, and deletes them";
@@ -121,8 +121,8 @@ fn only_fields(mut arguments: Arguments<'_>) -> Result<&[Bytes], Failure> {
     Ok(arguments.rest())
 }
 
-/// Reads `FIELDS numfields` and `width` arguments for each field, with options on either side. `option`
-/// consumes one option, or returns `false`.
+/// Reads `FIELDS numfields` and `width` arguments for each field, with options on either side.
+/// `option` consumes one option, or returns `false`.
 fn fields_among_options<'a>(
     mut arguments: Arguments<'a>,
     width: usize,

@@ -1,7 +1,7 @@
 //! What a script exchanges with the server.
 
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::{ClusterVersion, RedisVersion};
+use crate::kv::redis_version::RedisVersion;
 
 /// The reply to a command, or the result of a script: a value of RESP3.
 #[derive(Clone, Debug, PartialEq)]
@@ -79,7 +79,7 @@ pub(crate) trait Host {
 
     /// `redis.REDIS_VERSION`
     fn redis_version(&self) -> RedisVersion {
-        ClusterVersion::LATEST.redis_version()
+        RedisVersion::LATEST
     }
 
     /// `redis.log`, with a level from 0 for debug to 3 for warning.

@@ -315,7 +315,7 @@ fn a_script_sees_the_redis_version_of_its_entry() {
     let text = "local info = redis.call('INFO'):match('redis_version:(%S+)')
         return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM, info}";
     let (old, new) = ("[7.2.0 :459264 7.2.0]", "[7.4.0 :459776 7.4.0]");
-    for (version, expected) in [(8, old), (9, new), (8, old), (6, old), (9, new)] {
+    for (version, expected) in [(8, old), (9, new), (8, old), (7, old), (9, new)] {
         let server = Server::raised_to(ClusterVersion(version));
         assert_eq!(Client { server, ..Client::new() }.call(eval(text)), expected);
     }

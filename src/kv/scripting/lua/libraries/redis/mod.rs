@@ -12,7 +12,7 @@ use super::arguments::{self, Arguments, as_number, until_zero};
 use super::cost::{self, Buffer};
 use super::{errors, numbers};
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::{ClusterVersion, RedisVersion};
+use crate::kv::redis_version::RedisVersion;
 use crate::kv::scripting::lua::{Host, Resp, RespValue, meter};
 
 const CONSTANTS: [(&str, i64); 10] = [
@@ -51,7 +51,7 @@ impl Library {
         for (name, value) in CONSTANTS {
             table.raw_set(name, value)?;
         }
-        let version = Cell::new(ClusterVersion::V6.redis_version());
+        let version = Cell::new(RedisVersion::OLD);
         set_version(&table, version.get())?;
         arguments::define(
             lua,

@@ -1,7 +1,5 @@
 //! The version of Redis that the server reports. Libraries choose their features by it.
 
-use super::{ClusterVersion, since};
-
 /// A script can store `text` and `number`, so they are part of the log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RedisVersion {
@@ -13,11 +11,9 @@ pub(crate) struct RedisVersion {
     pub(crate) server: &'static str,
 }
 
-impl ClusterVersion {
-    pub(crate) fn redis_version(self) -> RedisVersion {
-        match self >= since::REDIS_7_4 {
-            true => RedisVersion { text: "7.4.0", number: 0x07_04_00, server: "redis" },
-            false => RedisVersion { text: "7.2.0", number: 0x07_02_00, server: "raft-server" },
-        }
-    }
+impl RedisVersion {
+    pub(crate) const OLD: RedisVersion =
+        RedisVersion { text: "7.2.0", number: 0x07_02_00, server: "raft-server" };
+    pub(crate) const LATEST: RedisVersion =
+        RedisVersion { text: "7.4.0", number: 0x07_04_00, server: "redis" };
 }
