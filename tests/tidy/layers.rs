@@ -25,7 +25,10 @@ const LAYERS: [(&str, &[&str]); 36] = [
     ("raft", &[]),
     ("kv::numeral", &[]),
     ("kv::library", &["kv::bytes::Bytes"]),
-    ("kv::scripting::lua", &["kv::numeral", "kv::library", "kv::bytes::Bytes"]),
+    (
+        "kv::scripting::lua",
+        &["kv::numeral", "kv::library", "kv::bytes::Bytes", "kv::redis_version"],
+    ),
     ("kv::rdb", &[]),
     ("kv", &["kv::scripting::lua", "kv::numeral", "kv::library", "kv::rdb"]),
     (

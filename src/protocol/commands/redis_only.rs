@@ -8,10 +8,7 @@ use super::CommandId;
 use crate::kv::commands::is;
 
 const COMMANDS: &str = "\
-    bgrewriteaof debug \
-    failover hexpire \
-    hexpireat hexpiretime hpersist hpexpire hpexpireat hpexpiretime hpttl httl \
-    migrate pfdebug pfselftest psync \
+    bgrewriteaof debug failover migrate pfdebug pfselftest psync \
     replconf replicaof restore-asking shutdown slaveof sync";
 
 #[rustfmt::skip]
@@ -33,8 +30,8 @@ const NEWER_COMMANDS: &str = "\
     armset arnext arop arring arscan arseek arset client|capa client|import-source \
     cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations cluster|migrateslots \
     cluster|migration cluster|slot-stats cluster|syncslots clusterscan commandlog commandlog|get \
-    commandlog|help commandlog|len commandlog|reset digest hgetdel hgetex hotkeys \
-    hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop hsetex increx \
+    commandlog|help commandlog|len commandlog|reset digest hotkeys \
+    hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop increx \
     script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange \
     vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack";
 
@@ -58,14 +55,6 @@ pub fn is_known_category(name: &[u8]) -> bool {
 /// Whether only Redis 7 has the command with a name such as `debug` or `config|rewrite`.
 pub fn contains(name: &[u8]) -> bool {
     is_listed(name) && CommandId::named(name).is_none()
-}
-
-/// The feature that a command belongs to, if that is left out on purpose.
-pub fn left_out_feature(command: &[u8]) -> Option<&'static str> {
-    let features = [("h", "expiry times of hash fields")];
-    let has_prefix = |prefix: &str| command.get(..prefix.len()).is_some_and(|it| is(it, prefix));
-    let (_, feature) = features.into_iter().find(|(prefix, _)| has_prefix(prefix))?;
-    (contains(command) && !command.contains(&b'|')).then_some(feature)
 }
 
 fn is_listed(name: &[u8]) -> bool {

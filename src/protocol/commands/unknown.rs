@@ -22,9 +22,6 @@ const BEFORE_PASSWORD: [&str; 9] =
     ["AUTH", "AUTHENTICATE", "HELLO", "ACL", "SETUSER", "LOGIN", "PASS", "PASSWORD", "REQUIREPASS"];
 
 pub fn command(word: &[u8], arguments: &[Bytes], has_users: bool) -> InvalidRequest {
-    if let Some(feature) = redis_only::left_out_feature(word) {
-        return left_out(&format!("command '{}'", excerpt(word)), feature);
-    }
     let arguments = &arguments[..arguments.len().min(SHOWN_ARGUMENTS_MAX)];
     let quoted = if has_users { &[] } else { before_password(word, arguments) };
     InvalidRequest::UnknownCommand {

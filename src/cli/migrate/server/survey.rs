@@ -301,6 +301,25 @@ impl<'a> Scan<'a> {
     }
 }
 
+pub fn libraries(link: &mut Link) -> Result<Libraries, Interruption> {
+    let reply = link.call(&[b"FUNCTION", b"LIST", b"WITHCODE"])?;
+    if let Some(error) = reply.error() {
+        return Ok(Err(format!("FUNCTION LIST fails: {error}")));
+    }
+    let code = |library| {
+        let fields = items(library);
+        let mut pairs = fields.as_chunks().0.iter();
+        pairs.find_map(|pair| match pair {
+            [Received::Bulk(name), Received::Bulk(code)] if name == b"library_code" => {
+                Some(code.clone())
+            }
+            _ => None,
+        })
+    };
+    let libraries: Option<_> = items(reply).into_iter().map(code).collect();
+    Ok(libraries.ok_or_else(|| "FUNCTION LIST does not show their code".to_owned()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -321,23 +340,4 @@ mod tests {
         assert!(nodes(["myself,", ""], "0-9 [9->-c]") == Sharding::Unknown(MOVING_SLOTS));
         assert!(matches!(Sharding::parse(""), Sharding::Unknown(_)));
     }
-}
-
-pub fn libraries(link: &mut Link) -> Result<Libraries, Interruption> {
-    let reply = link.call(&[b"FUNCTION", b"LIST", b"WITHCODE"])?;
-    if let Some(error) = reply.error() {
-        return Ok(Err(format!("FUNCTION LIST fails: {error}")));
-    }
-    let code = |library| {
-        let fields = items(library);
-        let mut pairs = fields.as_chunks().0.iter();
-        pairs.find_map(|pair| match pair {
-            [Received::Bulk(name), Received::Bulk(code)] if name == b"library_code" => {
-                Some(code.clone())
-            }
-            _ => None,
-        })
-    };
-    let libraries: Option<_> = items(reply).into_iter().map(code).collect();
-    Ok(libraries.ok_or_else(|| "FUNCTION LIST does not show their code".to_owned()))
 }

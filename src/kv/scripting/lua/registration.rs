@@ -15,21 +15,14 @@ use super::meter::{self, Phase};
 use super::{errors, guards};
 use crate::kv::bytes::Bytes;
 use crate::kv::library::{FunctionFlags, FunctionInfo, INVALID_NAME, is_valid_name};
+use crate::kv::redis_version::RedisVersion;
 
 /// The cost of recording a function, and of hiding and restoring the global variables.
 const FUNCTION_STEPS: u64 = 40;
 const GLOBALS_STEPS: u64 = 400;
 
 /// What loading shares with scripts in the table `redis`.
-const SHARED: [&str; 7] = [
-    "log",
-    "LOG_DEBUG",
-    "LOG_VERBOSE",
-    "LOG_NOTICE",
-    "LOG_WARNING",
-    "REDIS_VERSION",
-    "REDIS_VERSION_NUM",
-];
+const SHARED: [&str; 5] = ["log", "LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"];
 
 /// Passes arguments through `Globals::run`, which takes none.
 const RUN_WITH_ARGUMENTS: &str = "local run = ...
@@ -60,6 +53,9 @@ impl Loader {
         for name in SHARED {
             api.raw_set(name, redis.get::<Value>(name)?)?;
         }
+        // Not copied, because the last script may have run under an older cluster version.
+        api.raw_set("REDIS_VERSION", RedisVersion::LATEST.text)?;
+        api.raw_set("REDIS_VERSION_NUM", RedisVersion::LATEST.number)?;
         define(lua, &api, &[], &[("register_function", register_function)])?;
         guards::install_for_scope(lua, &globals.environment, Guard::Scope, |lua, scope| {
             meter::note_scope(lua, scope);
