@@ -1,7 +1,7 @@
 //! The commands on each type of collection, drawn as lines of words.
 
 use super::{Type, TypedProfile, text};
-use crate::sim::base::Random;
+use crate::sim::base::{Random, START_UNIX_MS};
 
 /// Most commands name one of this many elements, so that they often find what another has added.
 const COMMON_ELEMENTS: u64 = 8;
@@ -11,6 +11,9 @@ const RUN_MAX: u64 = 150;
 
 /// Too long for a packed hash or set. A few of them also outgrow a packed list.
 const LONG_ELEMENT_BYTES: usize = 300;
+
+/// About the length of a run, within which the absolute deadlines fall.
+const RUN_MS: u64 = 15_000;
 
 impl TypedProfile {
     pub(super) fn reading_call(&self, random: &mut Random) -> String {
@@ -51,7 +54,7 @@ impl TypedProfile {
         let kind = self.any_type(random);
         let keys = [(); 3].map(|()| text(&self.key(random, kind)));
         match kind {
-            Type::Hash if random.chance(4_000) => self.deadline_call(random, &keys[0]),
+            Type::Hash if random.chance(4_000) => deadline_call(random, &keys[0]),
             Type::Hash => self.hash_call(random, &keys),
             Type::List => self.list_call(random, &keys),
             Type::Set => self.set_call(random, &keys),
@@ -70,33 +73,6 @@ impl TypedProfile {
             3 => format!("HSETNX {key} {field} {}", self.element(random)),
             4 => format!("HINCRBY {key} {field} {}", position(random)),
             _ => format!("HDEL {key} {}", fields.join(" ")),
-        }
-    }
-
-    /// Mostly with a near deadline, so that fields expire while clients read and watch them.
-    fn deadline_call(&self, random: &mut Random, key: &str) -> String {
-        let at_ms = (self.deadline_ms + random.below(400).cast_signed() - 200).max(0);
-        let (name, option, time) = match random.below(10) {
-            0 => ("HEXPIRE", "EX", 1),
-            1 => ("HEXPIREAT", "EXAT", at_ms / 1000 + 1),
-            2 | 3 => ("HPEXPIREAT", "PXAT", at_ms),
-            _ => ("HPEXPIRE", "PX", random.pick(&[0, 10, 50, 50, 200, 500])),
-        };
-        let (expiry, fields) = (format!("{option} {time}"), expiring_fields(random, ""));
-        match random.below(12) {
-            0..5 => {
-                let condition = random.pick(&["", "", "", "FNX", "FXX"]);
-                let expiry = random.pick(&[&expiry, &expiry, &expiry, "KEEPTTL", ""]);
-                let value = element(random.below(COMMON_ELEMENTS));
-                format!("HSETEX {key} {condition} {expiry} {}", expiring_fields(random, &value))
-            }
-            5..9 => {
-                let condition = random.pick(&["", "", "", "NX", "XX", "GT", "LT"]);
-                format!("{name} {key} {time} {condition} {fields}")
-            }
-            9 => format!("HGETEX {key} {} {fields}", random.pick(&[&expiry, "PERSIST", ""])),
-            10 => format!("HGETDEL {key} {fields}"),
-            _ => format!("HPERSIST {key} {fields}"),
         }
     }
 
@@ -178,6 +154,33 @@ impl TypedProfile {
     fn count(&self, random: &mut Random) -> u64 {
         let is_large = random.chance(self.large);
         random.below(if is_large { RUN_MAX } else { 4 })
+    }
+}
+
+/// Mostly with a near deadline, so that fields expire while clients read and watch them.
+fn deadline_call(random: &mut Random, key: &str) -> String {
+    let at_ms = START_UNIX_MS + random.below(RUN_MS);
+    let (name, option, time) = match random.below(10) {
+        0 => ("HEXPIRE", "EX", 1),
+        1 => ("HEXPIREAT", "EXAT", at_ms / 1000 + 1),
+        2 | 3 => ("HPEXPIREAT", "PXAT", at_ms),
+        _ => ("HPEXPIRE", "PX", random.pick(&[0, 10, 50, 50, 200, 500])),
+    };
+    let (expiry, fields) = (format!("{option} {time}"), expiring_fields(random, ""));
+    match random.below(12) {
+        0..5 => {
+            let condition = random.pick(&["", "", "", "FNX", "FXX"]);
+            let expiry = random.pick(&[&expiry, &expiry, &expiry, "KEEPTTL", ""]);
+            let value = element(random.below(COMMON_ELEMENTS));
+            format!("HSETEX {key} {condition} {expiry} {}", expiring_fields(random, &value))
+        }
+        5..9 => {
+            let condition = random.pick(&["", "", "", "NX", "XX", "GT", "LT"]);
+            format!("{name} {key} {time} {condition} {fields}")
+        }
+        9 => format!("HGETEX {key} {} {fields}", random.pick(&[&expiry, "PERSIST", ""])),
+        10 => format!("HGETDEL {key} {fields}"),
+        _ => format!("HPERSIST {key} {fields}"),
     }
 }
 

@@ -92,8 +92,6 @@ pub(crate) struct TypedProfile {
     focus: PerTenThousand,
     /// The ids of stream entries in the latest replies, which clients acknowledge or delete.
     recent_ids: VecDeque<String>,
-    /// A deadline in the latest replies, which is near the time of day.
-    deadline_ms: i64,
 }
 
 impl TypedProfile {
@@ -126,7 +124,6 @@ impl TypedProfile {
             channels: Feature::Channels.choose(seed, 2_500, rarely),
             focus: if emphasis == Emphasis::Jobs { random.pick(&[4_000, 8_000, 8_000]) } else { 0 },
             recent_ids: VecDeque::new(),
-            deadline_ms: 0,
         }
     }
 

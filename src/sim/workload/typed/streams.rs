@@ -48,13 +48,10 @@ impl TypedProfile {
         }
     }
 
-    /// Notes the ids of the stream entries in a reply, and a time of day in milliseconds.
+    /// Notes the ids of the stream entries in a reply.
     pub(in crate::sim::workload) fn remember_ids(&mut self, outcome: &Reply) {
         match outcome {
             Reply::List(items) => items.iter().for_each(|item| self.remember_ids(item)),
-            Reply::Integer(unix_ms @ 1_000_000_000_000..2_000_000_000_000) => {
-                self.deadline_ms = *unix_ms;
-            }
             Reply::Value(value) if let Some(id) = as_id(value) => {
                 self.recent_ids.push_front(id.to_owned());
                 self.recent_ids.truncate(RECENT_IDS_MAX);
