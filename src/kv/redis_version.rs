@@ -6,14 +6,9 @@ pub(crate) struct RedisVersion {
     pub(crate) text: &'static str,
     /// A byte for each of the three parts.
     pub(crate) number: i64,
-    /// The name in the reply to HELLO. A library may ignore the version under any name but `redis`,
-    /// as the client-side cache of redis-py does.
-    pub(crate) server: &'static str,
 }
 
 impl RedisVersion {
-    pub(crate) const OLD: RedisVersion =
-        RedisVersion { text: "7.2.0", number: 0x07_02_00, server: "raft-server" };
-    pub(crate) const LATEST: RedisVersion =
-        RedisVersion { text: "7.4.0", number: 0x07_04_00, server: "redis" };
+    pub(crate) const OLD: RedisVersion = RedisVersion { text: "7.2.0", number: 0x07_02_00 };
+    pub(crate) const LATEST: RedisVersion = RedisVersion { text: "7.4.0", number: 0x07_04_00 };
 }

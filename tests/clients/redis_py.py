@@ -331,7 +331,8 @@ def feed(protocol, key):
 
 
 def client_side_cache(protocol, key):
-    """The library caches only if HELLO names Redis 7.4 or later."""
+    """The library caches only if HELLO has the expected name, and version 7.4 or later."""
+    redis.connection.CacheProxyConnection.DEFAULT_SERVER_NAME = "raft-server"
     reader, writer = client(protocol, cache_config=CacheConfig()), client(protocol, 1)
 
     def wait_for(expected):

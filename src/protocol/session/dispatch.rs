@@ -288,10 +288,9 @@ impl Session {
     pub(super) fn hello(&mut self, Hello { version, name }: Hello, framing: Framing) -> Reply {
         self.version = version.unwrap_or(self.version);
         self.name = name.unwrap_or_else(|| self.name.clone());
-        let redis = self.cluster_version.redis_version();
         let mut fields = vec![
-            [text("server"), text(redis.server)],
-            [text("version"), text(redis.text)],
+            [text("server"), text("raft-server")],
+            [text("version"), text(self.cluster_version.redis_version().text)],
             [text("proto"), Reply::Integer(self.protocol(framing).number())],
             [text("id"), integer(self.client_id)],
             [text("mode"), text(self.mode.name())],

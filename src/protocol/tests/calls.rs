@@ -173,7 +173,7 @@ fn version_9_brings_field_deadlines_and_reports_redis_7_4() {
     let lines = "HEXPIRE h 1,HPEXPIRE h 1,HEXPIREAT h 1,HPEXPIREAT h 1,HTTL h,HPTTL h,\
         HEXPIRETIME h,HPEXPIRETIME h,HPERSIST h,HGETDEL h,HGETEX h,HSETEX h";
     let mut server = Server::default();
-    for (version, name, redis) in [(8, "raft-server", "7.2.0"), (9, "redis", "7.4.0")] {
+    for (version, redis) in [(8, "7.2.0"), (9, "7.4.0")] {
         server.upgrade_to(ClusterVersion(version));
         for line in lines.split(',') {
             let value = if line.starts_with("HSETEX") { "v" } else { "" };
@@ -182,7 +182,7 @@ fn version_9_brings_field_deadlines_and_reports_redis_7_4() {
             assert_eq!(reply.starts_with('-'), version < 9, "{line}: {reply}");
         }
         let hello = server.call("HELLO\n");
-        assert!(hello.contains(&format!("+server\n+{name}\n+version\n+{redis}\n")), "{hello}");
+        assert!(hello.contains(&format!("+server\n+raft-server\n+version\n+{redis}\n")), "{hello}");
         assert!(server.call("LOLWUT\n").contains(redis));
     }
 }
