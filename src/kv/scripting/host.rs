@@ -16,7 +16,7 @@ use super::{OUT_OF_MEMORY, ScriptLog, convert, cost, info};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::since;
-use crate::kv::commands::{Budget, Failure, Flag, ParseLimits, Spec, StreamRead};
+use crate::kv::commands::{Budget, Failure, Flag, ParseLimits, Spec, StreamRead, TABLE, find};
 use crate::kv::database::Database;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::reply::{InvalidRequest, Reply};
@@ -24,6 +24,8 @@ use crate::kv::request::{Action, Query, ScriptLimits, Statement};
 use crate::kv::rights::{Denied, Permissions};
 use crate::kv::store::{Checkpoint, Claim, Databases, EntryContext};
 use crate::kv::users::Users;
+
+const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
 
 /// What a command counts against the entry's work, besides what it visits.
 const COMMAND_WORK: usize = 8;
@@ -181,7 +183,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         if let Some(local) = Local::named(words, self.entry.version) {
             return self.execute_local(local, &words[1..]);
         }
-        let mut parsed = self.parse(words).map_err(|error| Stop::Error(parse_error(&error)))?;
+        let mut parsed = self.parse(words).map_err(|error| self.rejection(words, &error))?;
         self.check_rights(&parsed)?;
         if let Some(reads) = &mut self.log.reads {
             reads.add(&parsed.action);
@@ -302,6 +304,15 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         parse(words, ParseLimits { key_bytes, value_bytes, cluster_version: self.entry.version })
     }
 
+    /// As in Redis, a read-only script may not call a write, whatever its arguments are.
+    fn rejection(&self, words: &[Bytes], error: &ParseError) -> Stop {
+        let is_forbidden = self.caller.flags.no_writes
+            && self.entry.version >= since::FUNCTIONS
+            && matches!(error, ParseError::Invalid(_))
+            && find(&words[0]).is_some_and(|row| TABLE[row].spec.is_in(AclCategory::Write));
+        Stop::Error(if is_forbidden { READ_ONLY.into() } else { parse_error(error) })
+    }
+
     fn check_rights(&self, parsed: &ScriptCommand) -> Result<(), Stop> {
         let Some(permissions) = self.caller.permissions else { return Ok(()) };
         self.charge_for_rights(parsed)?;
@@ -339,9 +350,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     fn admit_write(&mut self, parsed: &ScriptCommand) -> Result<(), Stop> {
         let Caller { flags, limits, .. } = self.caller;
         if flags.no_writes {
-            return Err(Stop::Error(
-                "ERR Write commands are not allowed from read-only scripts.".into(),
-            ));
+            return Err(Stop::Error(READ_ONLY.into()));
         }
         if self.progress.is_consumer.is_none() && parsed.spec.is_in(AclCategory::Write) {
             let needs_space = parsed.action.needs_space();
