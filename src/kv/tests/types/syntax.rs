@@ -41,7 +41,7 @@ fn a_script_is_not_told_that_a_command_of_version_6_is_unknown() {
     let is_refused =
         |id: &CommandId| parsed(id.spec().name).err() == Some(ParseError::NotInScripts);
     // The host runs PING, ECHO and SELECT. These are all the others about a connection or a server.
-    assert_eq!(commands.filter(is_refused).count(), 48);
+    assert_eq!(commands.filter(is_refused).count(), 50);
 }
 
 #[test]

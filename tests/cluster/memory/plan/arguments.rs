@@ -5,7 +5,7 @@
 
 use fastrand::Rng;
 
-use super::dataset::{Dataset, GROUP, LONG_ELEMENT_BYTES, NEW, SCRIPT, VALUES};
+use super::dataset::{Dataset, FUNCTION, GROUP, LONG_ELEMENT_BYTES, NEW, SCRIPT, VALUES};
 use super::listeners::CHANNEL;
 use super::table::{Argument, Command};
 
@@ -131,6 +131,7 @@ impl Draw<'_> {
             "element" | "member" | "field" | "argument" => self.data(LONG_ELEMENT_BYTES),
             "payload" => Word::Fixed(self.dataset.payload.clone()),
             "script" => Word::fixed(SCRIPT),
+            "function" => Word::fixed(FUNCTION),
             "digest" => Word::fixed(&sha1_smol::Sha1::from(SCRIPT).digest().to_string()),
             "offset" if self.random.bool() => Word::Numbered(Vec::new()),
             "numkeys" => {

@@ -13,6 +13,11 @@ pub const GROUP: &str = "workers";
 /// Loaded, so that it can be called by its digest.
 pub const SCRIPT: &str = "return ARGV";
 
+/// The function of [`LIBRARY`], which does the same.
+pub const FUNCTION: &str = "echo";
+const LIBRARY: &str = "#!lua name=dataset\nredis.register_function{function_name = 'echo', \
+    callback = function(keys, arguments) return arguments end, flags = {'no-writes'}}";
+
 pub const LONG_ELEMENT_BYTES: usize = 32 << 10;
 pub const FILLER_BYTES: usize = 100_000;
 
@@ -86,6 +91,9 @@ impl<'a> Dataset<'a> {
             request("SELECT 1"),
             request("FLUSHDB"),
         ]);
+        if servers.call(leader, "FUNCTION LIST").items().is_empty() {
+            self.write(&[request_with("FUNCTION LOAD REPLACE", [LIBRARY.into()])]);
+        }
         let is_missing = |key: &str| servers.call(leader, &format!("EXISTS {key}")).number() == 0;
         if is_missing("filler:0") {
             self.fillers = 0;
