@@ -99,7 +99,7 @@ fn an_old_member_holds_the_version_down(mixed: &MixedCluster) {
 /// Checks server `id`, which runs the new build.
 fn assert_version_1(mixed: &MixedCluster, id: usize) {
     assert_eq!(mixed.number(id, "cluster_version"), 1);
-    assert_eq!(mixed.number(id, "cluster_version_max"), 8);
+    assert_eq!(mixed.number(id, "cluster_version_max"), 9);
     let mut client = mixed.cluster.client(id);
     let refusal = "-ERR TIME needs cluster version 6, and the cluster is at version 1";
     let reply = client.retry("TIME");
@@ -124,7 +124,7 @@ fn the_last_upgrade_raises_the_version(mixed: &MixedCluster) {
         MEMBERS.iter().all(|id| mixed.cluster.client(*id).retry("TIME").starts_with("*2\n"))
     });
     mixed.restart_from_snapshot(1, New, 3);
-    assert_eq!(mixed.number(1, "cluster_version"), 8);
+    assert_eq!(mixed.number(1, "cluster_version"), 9);
 }
 
 /// It says why, receives nothing, and joins once it has been upgraded.

@@ -35,6 +35,9 @@ CORRECTED = {
 # With these errors a server declines a valid request, so a later build may serve it.
 DECLINED = re.compile(rb"OOM|NOSPACE|TOOBIG|TRYAGAIN|ERR this long read")
 
+# The commands of cluster version 9, which none of the releases has.
+UNRELEASED = re.compile(r"GEO.*|HP?(EXPIRE.*|TTL)|HPERSIST|HGETDEL|HGETEX|HSETEX|MSETEX")
+
 
 class Run:
     """The work for one server. `results` has what each step got, and `served` names those steps
@@ -64,8 +67,12 @@ class Run:
             reply = self.client.call(*start.split(), *words[at : at + 10_000])
             assert reply[0] != "-", reply
 
+    def draw(self, count):
+        commands = Commands(self.random).sequence(count)
+        return [it for it in commands if not UNRELEASED.fullmatch(it[0])]
+
     def random_commands(self):
-        commands = Commands(self.random).sequence(3000)
+        commands = self.draw(3000)
         replies = differential.run(servers.Client(self.port), commands, pipeline=1)
         for number, (command, reply) in enumerate(zip(commands, replies, strict=True)):
             self.record_reply(f"command {number}, {differential.show(command)}", reply)
@@ -162,7 +169,7 @@ class Run:
         self.record("lock, with a daemon", (result.returncode, daemon_runs), daemon_runs)
 
     def copies(self):
-        differential.run(servers.Client(self.port), Commands(self.random).sequence(500))
+        differential.run(servers.Client(self.port), self.draw(500))
         for line in ["backup --to a.snap", "export --to a.rdb", "export --to a.jsonl"]:
             self.tool(line, *line.split())
         for file in ["a.snap", "a.rdb", "a.jsonl"]:
