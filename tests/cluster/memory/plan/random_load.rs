@@ -271,7 +271,7 @@ fn most_draws_are_valid_and_every_command_has_one() {
             continue;
         };
         valid_at_once += usize::from(failures == 0);
-        if command.writes || command.is_in("@scripting") {
+        if command.writes || command.is_in("@scripting") || command.name == "function" {
             dataset.repair(&round::keys(&words));
         }
     }
