@@ -2,6 +2,8 @@
 //!
 //! `raft-server lab exercise` merges the modules below into this file, and writes its manifest.
 
+#[path = "../../src/config/user_environment.rs"]
+mod config;
 #[path = "../../src/lab/course/grader/mod.rs"]
 mod grader;
 #[path = "../../src/lab/tokens.rs"]

@@ -12,11 +12,12 @@ use crate::dashboard::Recording;
 use crate::lab::Rule;
 
 /// What a copy is made from.
-pub(super) const SOURCES: [&str; 13] = [
+pub(super) const SOURCES: [&str; 14] = [
     ".gitignore",
     ".rustfmt.toml",
     "Cargo.lock",
     "Cargo.toml",
+    "src/config/user_environment.rs",
     "src/lab/course/engine",
     "src/lab/course/grader",
     "src/lab/tokens.rs",
