@@ -35,7 +35,7 @@ impl World {
         match random.below(6) {
             0 => self.restart_all_with_one_clock_ahead(host, random.between(0, 500_000)),
             // On an unordered network, the leader's time may arrive after its read index.
-            1 | 2 if self.plan.network.ordered => self.watch_lock_from(host),
+            1 | 2 if self.plan.network.ordered => self.watch_lock_from(host, random.chance(5_000)),
             _ => Ok(()),
         }
     }
@@ -52,16 +52,21 @@ impl World {
     }
 
     /// `reader` learns of a lock late. Then all disks hang until the lock is overdue.
-    fn watch_lock_from(&mut self, reader: HostId) -> CheckResult {
+    fn watch_lock_from(&mut self, reader: HostId, prefers_field: bool) -> CheckResult {
         let Some((leader, _)) = self.view().leader_with_quorum() else { return Ok(()) };
         // A leader sends its log time with a read index only from version 6 on.
         if self.server(leader).cluster().version() < since::TIME_OF_DAY {
             return Ok(());
         }
         self.trace(|| format!("TRIAL: {} reads a lock", id_of(reader)));
-        let has_version = self.hosts_at(since::CALLS) & (1 << reader) != 0;
-        let has_types = has_version && self.clients.typed.emphasis != Emphasis::Strings;
-        let (term, lock) = (self.view().highest_term(), Lock::new(has_types));
+        let has_version = |version| self.hosts_at(version) & (1 << reader) != 0;
+        let has_types = self.clients.typed.emphasis != Emphasis::Strings;
+        let lock = if has_types && prefers_field && has_version(since::FIELD_DEADLINES) {
+            Lock::field()
+        } else {
+            Lock::key(has_types && has_version(since::CALLS))
+        };
+        let term = self.view().highest_term();
         let pause = if reader == leader { 0 } else { 60_000 };
         let resumes_at = self.host(reader).frozen_until.max(self.now + pause);
         self.host_mut(reader).frozen_until = resumes_at;
@@ -73,7 +78,10 @@ impl World {
         self.run_until(resumes_at)?;
 
         let left_ms_max = ends_by.saturating_sub(self.now) / 1000 + ROUNDING_MS;
-        let left = self.call(reader, Request::read(lock.time_left))?;
+        let left = match self.call(reader, Request::read(lock.time_left))? {
+            Some(Reply::List(of_fields)) => of_fields.first().cloned(),
+            of_key => of_key,
+        };
         let overstates = matches!(left, Some(Reply::Integer(ms)) if ms > left_ms_max as i64);
         // An election may lose the time that the last entry took to arrive.
         ensure(!overstates || self.view().highest_term() != term, "PTTL never overstates", || {
@@ -115,7 +123,7 @@ impl World {
     }
 }
 
-/// The requests for a lock: a string, or at cluster version 6 a hash in another database.
+/// The requests for a lock.
 struct Lock {
     take: Proposal,
     time_left: Statement,
@@ -123,7 +131,8 @@ struct Lock {
 }
 
 impl Lock {
-    fn new(has_types: bool) -> Lock {
+    /// A string, or a hash in another database.
+    fn key(has_types: bool) -> Lock {
         let database = Database::new(i64::from(has_types)).expect("it is below the limit");
         let statement = |action| Statement { database, action };
         let (key, deadline) = (Bytes::from("lock"), Deadline::In(LOCK_MS.cast_signed()));
@@ -142,5 +151,18 @@ impl Lock {
         };
         let [time_left, holder] = [Action::Query(ttl), holder].map(statement);
         Lock { take, time_left, holder }
+    }
+
+    /// A field that counts how often its holder has taken the lock.
+    fn field() -> Lock {
+        let database = Database::new(1).expect("it is below the limit");
+        let call = |line: &str| Statement { database, action: Action::Call(parse_call(line)) };
+        let set = format!("HSETEX lock PX {LOCK_MS} FIELDS 1 me 1");
+        let statements = [call(&set), call("HINCRBY lock me 1")].into();
+        Lock {
+            take: Proposal::Transaction { watches: Vec::new(), statements },
+            time_left: call("HPTTL lock FIELDS 1 me"),
+            holder: call("HGET lock me"),
+        }
     }
 }
