@@ -55,12 +55,18 @@ impl Received {
 
 /// Appends a command in RESP, which is binary-safe.
 pub(crate) fn encode(words: &[&[u8]], output: &mut Vec<u8>) {
-    output.extend(format!("*{}\r\n", words.len()).bytes());
+    encode_length(b'*', words.len(), output);
     for word in words {
-        output.extend(format!("${}\r\n", word.len()).bytes());
+        encode_length(b'$', word.len(), output);
         output.extend_from_slice(word);
         output.extend_from_slice(b"\r\n");
     }
+}
+
+fn encode_length(kind: u8, length: usize, output: &mut Vec<u8>) {
+    output.push(kind);
+    output.extend_from_slice(itoa::Buffer::new().format(length).as_bytes());
+    output.extend_from_slice(b"\r\n");
 }
 
 /// Reads one reply. It allocates only for bytes that have arrived, so a false length cannot exhaust

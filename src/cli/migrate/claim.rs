@@ -3,7 +3,8 @@
 //! A run follows the changes of a live source, so it may have to write a key a second time. It
 //! remembers what it last saw or wrote under each key of the target. If the target holds anything
 //! else by then, another client has written the key, and that write must not be lost. A file never
-//! changes, so a claim never leads to a second write of its keys.
+//! changes, so a claim never leads to a second write of its keys. Their claims need not even be
+//! stored, unless they differ from what the file holds.
 //!
 //! A hash also changes by itself, when fields expire. So the run remembers each *remainder* of a
 //! claimed hash too: the fields that are left after each of its deadlines.
@@ -31,7 +32,12 @@ pub struct Claims {
 
 impl Claims {
     pub fn get(&self, database: u64, key: &[u8]) -> Result<Option<Claim>, Failure> {
-        Ok(self.claims.get(database, key)?.and_then(|bytes| postcard::from_bytes(&bytes).ok()?))
+        self.stored(database, key).map(Option::flatten)
+    }
+
+    /// What was last [set](Self::set) for this key, if anything.
+    pub fn stored(&self, database: u64, key: &[u8]) -> Result<Option<Option<Claim>>, Failure> {
+        Ok(self.claims.get(database, key)?.and_then(|bytes| postcard::from_bytes(&bytes).ok()))
     }
 
     pub fn set(&mut self, database: u64, key: &[u8], claim: Option<Claim>) -> Result<(), Failure> {

@@ -5,6 +5,7 @@
 //! any doubt that the scan has shown all of the source.
 
 use super::contents::{Found, Key, unix_ms};
+use super::key_set::Occurrence;
 use super::passes::Migration;
 use super::report::Remark;
 use super::source::{Caveats, Source, batches};
@@ -83,15 +84,11 @@ impl Migration<'_> {
             return Ok(keys);
         }
         let mut lost = List::default();
-        for chunk in self.created.chunks() {
-            for (database, key) in chunk? {
-                if self.pass.keys.get(database, &key)?.is_none()
-                    && self.claims.get(database, &key)?.is_some_and(|it| it.is_created)
-                {
-                    lost.push(&(database, key))?;
-                }
-            }
-        }
+        self.created.compare(&self.pass.keys, |database, key, occurrence| {
+            let is_lost = occurrence == Occurrence::OnlyHere
+                && self.claims.get(database, key)?.is_some_and(|it| it.is_created);
+            if is_lost { lost.push(&(database, key.to_vec())) } else { Ok(()) }
+        })?;
         Ok(lost)
     }
 

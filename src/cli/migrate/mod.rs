@@ -20,7 +20,7 @@
 //! | `server` | a running Redis or the cluster |
 //! | `file` | RDB files, JSON lines and backups |
 //! | `past` | the keys at a point in the log, from the backup directory |
-//! | `spooled` | a table and a list on disk, so that memory does not grow with the number of keys |
+//! | `spooled`, `key_set` | a table, a list and a set on disk, which spare memory |
 //! | `report` | progress and the result |
 
 mod claim;
@@ -30,6 +30,7 @@ mod extra;
 mod fields;
 mod file;
 pub mod import;
+mod key_set;
 mod libraries;
 mod passes;
 mod past;

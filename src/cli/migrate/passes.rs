@@ -12,12 +12,13 @@ use clap::Args;
 use super::claim::{Claim, Claims};
 use super::contents::{Contents, Found, Key, unix_ms};
 use super::fields;
+use super::key_set::KeySet;
 use super::libraries;
 use super::report::{Progress, Remark, Report};
 use super::scope::Scope;
 use super::server::{Change, Target};
 use super::source::{Batch, Caveats, Source};
-use super::spooled::{KeySet, List};
+use super::spooled::List;
 use crate::cli::exit::Failure;
 use crate::kv::rdb::Value;
 
@@ -62,7 +63,7 @@ pub struct Migration<'a> {
     pub report: Report,
     pub claims: Claims,
     /// With `--merge`, the keys that this run has created.
-    pub created: List<(u64, Key)>,
+    pub created: KeySet,
     /// The keys that the target has refused, with its errors.
     pub refused: HashMap<(u64, Key), String>,
     pub pass: Pass,
@@ -70,6 +71,7 @@ pub struct Migration<'a> {
 
 #[derive(Default)]
 pub struct Pass {
+    is_first: bool,
     /// It writes nothing, and lists what still differs.
     pub is_last: bool,
     pub writes: usize,
@@ -88,7 +90,7 @@ pub struct Pass {
 
 impl Pass {
     fn record(&mut self, database: u64, key: &[u8], outcome: &Outcome) -> Result<(), Failure> {
-        self.keys.put(database, key, [])?;
+        self.keys.insert(database, key)?;
         let reason = match outcome {
             Outcome::Equal(kind, shortcoming) => {
                 *self.equal.entry(kind).or_default() += 1;
@@ -149,7 +151,7 @@ impl Migration<'_> {
     fn run_pass(&mut self, source: &mut dyn Source, number: u32) -> Result<Caveats, Failure> {
         let is_last = number == PASSES_MAX || self.policy.dry_run;
         let follows_eviction = self.target.has_evicted()?;
-        self.pass = Pass { is_last, follows_eviction, ..Pass::default() };
+        self.pass = Pass { is_first: number == 1, is_last, follows_eviction, ..Pass::default() };
         let mut progress =
             Progress::start(if number == 1 && !is_last { "copying" } else { "verifying" });
         let mut caveats = source.scan(self.scope, &mut |batch| {
@@ -185,7 +187,8 @@ impl Migration<'_> {
                         continue;
                     }
                     Found::Key(wanted) => {
-                        let outcome = self.compare(&(database, key.clone()), wanted, &present)?;
+                        let name = (database, key.clone());
+                        let outcome = self.compare(&name, wanted, &present, is_stored)?;
                         if matches!(outcome, Outcome::Written) {
                             changes.push((&key[..], Some(wanted)));
                         }
@@ -206,18 +209,26 @@ impl Migration<'_> {
         name: &(u64, Key),
         wanted: &Contents,
         present: &Found,
+        is_stored: bool,
     ) -> Result<Outcome, Failure> {
-        let before = self.claims.get(name.0, &name.1)?;
+        // The next pass finds the same in a file, unless fields expire meanwhile.
+        let is_constant = is_stored && !matches!(wanted.value, Value::ExpiringHash(_));
+        let implied = is_constant.then(|| Claim::new(wanted, false));
+        let stored = self.claims.stored(name.0, &name.1)?;
+        let before = stored.unwrap_or(implied.filter(|_| !self.pass.is_first));
         let mut claim = before;
         let is_intact = self.claims.is_intact(before, present)?;
         let outcome = self.decide(name, wanted, present, &mut claim, is_intact);
-        if claim != before {
+        if let Some(claim) = &mut claim {
+            claim.is_created &= !is_stored; // it matters only if the source can lose the key
+        }
+        if claim != stored.unwrap_or(implied) && !(is_stored && self.pass.is_last) {
             self.claims.add_remainders(&wanted.value)?;
             self.claims.set(name.0, &name.1, claim)?;
         }
         let is_created = |claim: Option<Claim>| claim.is_some_and(|it| it.is_created);
         if self.policy.merge && is_created(claim) && !is_created(before) {
-            self.created.push(name)?;
+            self.created.insert(name.0, &name.1)?;
         }
         Ok(outcome)
     }

@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufRead, BufReader};
 use std::marker::PhantomData;
+use std::sync::LazyLock;
 
 use serde::de::DeserializeOwned;
 use serde::ser::{Error, SerializeSeq};
@@ -21,21 +22,24 @@ const BUCKET_SLOTS: usize = 8;
 /// About how much of a list is in memory while it is read.
 const CHUNK_BYTES: usize = 1 << 20;
 
+/// Its first byte is not zero.
+pub fn fingerprint(database: u64, key: &[u8]) -> [u8; FINGERPRINT_BYTES] {
+    static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    let [low, high] = [0, 1].map(|it| u128::from(HASHER.hash_one((it, database, key))));
+    (high << 64 | low | 1).to_le_bytes()
+}
+
 /// A hash table from a database and a key to a value of `BYTES` bytes. A slot holds a fingerprint
 /// and a value, or zeros. If a bucket is full, the search continues in the next.
 pub struct KeyTable<const BYTES: usize> {
     file: Spool,
     buckets: u64,
     len: u64,
-    hasher: RandomState,
 }
-
-pub type KeySet = KeyTable<0>;
 
 impl<const BYTES: usize> Default for KeyTable<BYTES> {
     fn default() -> Self {
-        let file = Spool::temporary(TEMPORARY_NAME);
-        KeyTable { file, buckets: 0, len: 0, hasher: RandomState::new() }
+        KeyTable { file: Spool::temporary(TEMPORARY_NAME), buckets: 0, len: 0 }
     }
 }
 
@@ -51,21 +55,15 @@ impl<const BYTES: usize> KeyTable<BYTES> {
         if self.len == 0 {
             return Ok(None);
         }
-        let found = self.find(&self.fingerprint(database, key));
+        let found = self.find(&fingerprint(database, key));
         Ok(found.map_err(|error| self.file.failed("reading", error))?.1)
     }
 
     /// Returns whether the key is new.
     pub fn put(&mut self, database: u64, key: &[u8], value: [u8; BYTES]) -> Result<bool, Failure> {
-        let slot = [&self.fingerprint(database, key)[..], &value].concat();
+        let slot = [&fingerprint(database, key)[..], &value].concat();
         let is_new = self.reserve().and_then(|()| self.write(&slot));
         is_new.map_err(|error| self.file.failed("writing", error))
-    }
-
-    /// Its first byte is not zero.
-    fn fingerprint(&self, database: u64, key: &[u8]) -> [u8; FINGERPRINT_BYTES] {
-        let [low, high] = [0, 1].map(|it| u128::from(self.hasher.hash_one((it, database, key))));
-        (high << 64 | low | 1).to_le_bytes()
     }
 
     /// The offset of the fingerprint's slot, or of the free slot for it, and its value.
@@ -100,8 +98,8 @@ impl<const BYTES: usize> KeyTable<BYTES> {
         if 4 * self.len < 3 * self.buckets * BUCKET_SLOTS as u64 {
             return Ok(());
         }
-        let (buckets, hasher) = ((2 * self.buckets).max(1), self.hasher.clone());
-        let old = std::mem::replace(self, KeyTable { buckets, hasher, ..KeyTable::default() });
+        let buckets = (2 * self.buckets).max(1);
+        let old = std::mem::replace(self, KeyTable { buckets, ..KeyTable::default() });
         self.file.resize(buckets * Self::BUCKET_BYTES as u64)?;
         for number in 0..old.buckets {
             for slot in old.bucket(number)?.chunks(Self::SLOT_BYTES).filter(|it| it[0] != 0) {

@@ -18,6 +18,7 @@ use crate::cli::backup::spool::Spool;
 use crate::cli::exit::Failure;
 use crate::cli::migrate::contents::{Contents, Found, Key};
 use crate::cli::migrate::fields;
+use crate::cli::migrate::key_set::{KeySet, Occurrence};
 use crate::cli::migrate::libraries::Libraries;
 use crate::cli::migrate::passes::Policy;
 use crate::cli::migrate::report::Remark;
@@ -25,7 +26,6 @@ use crate::cli::migrate::scope::Scope;
 use crate::cli::migrate::source::{
     BATCH_KEYS, BATCH_VALUE_BYTES, Batch, Caveats, Source, Visit, batches,
 };
-use crate::cli::migrate::spooled::KeySet;
 use crate::cli::output;
 
 const MORE_FOLLOWS: &str = "what follows the RDB data in the file: if it is an append-only file, \
@@ -334,11 +334,14 @@ fn check_contents(
             Item::Unsupported { .. } | Item::Aux { .. } => continue,
         };
         *databases.entry(database).or_default() += 1;
-        if !keys.put(database, &key, [])? {
-            let key = key.escape_ascii();
-            return Err(file.unusable(&format!("database {database} has \"{key}\" twice")));
-        }
+        keys.insert(database, &key)?;
     }
+    keys.compare(&KeySet::default(), |database, key, occurrence| match occurrence {
+        Occurrence::Repeated => {
+            Err(file.unusable(&format!("database {database} has \"{}\" twice", key.escape_ascii())))
+        }
+        Occurrence::OnlyHere | Occurrence::InBoth => Ok(()),
+    })?;
     if is_append_only && reader.has_more()? {
         return Err(append_only::refusal(file.name(), HAS_COMMANDS));
     }

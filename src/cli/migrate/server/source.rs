@@ -12,6 +12,7 @@ use crate::cli::migrate::libraries::Libraries;
 use crate::cli::migrate::report::Report;
 use crate::cli::migrate::scope::Scope;
 use crate::cli::migrate::source::{Batch, Caveats, Source, Visit, batches};
+use crate::cli::migrate::spooled::KeyTable;
 use crate::cli::output;
 
 pub struct ServerSource {
@@ -70,9 +71,15 @@ impl Source for ServerSource {
         let before = self.examine(&mut caveats)?;
         let link = &mut self.link;
         for (database, keys_expected) in survey::databases(link, &before, scope, &mut caveats)? {
-            let mut scan = Scan::new(database, scope);
+            let (mut scan, mut listed) = (Scan::new(database), KeyTable::<0>::default());
             while let Some(page) = scan.next_page(link)? {
-                for keys in batches(&page) {
+                let mut new = Vec::new();
+                for key in page {
+                    if listed.put(database, &key, [])? && scope.contains(database, &key) {
+                        new.push(key);
+                    }
+                }
+                for keys in batches(&new) {
                     let read = &mut |keys: &[Key]| {
                         let mut found = read::keys(link, keys)?;
                         if self.leases.are_reported {
@@ -83,7 +90,8 @@ impl Source for ServerSource {
                     visit(Batch { database, keys_expected, keys, is_stored: false, read })?;
                 }
             }
-            caveats.doubts.extend(scan.hidden(link, &before, keys_expected)?);
+            let size = (database, keys_expected);
+            caveats.doubts.extend(survey::hidden_keys(link, &before, scope, size, listed.len())?);
         }
         let after = self.examine(&mut caveats)?;
         let [first, last] = [&before, &after].map(|it| it.change_marker(self.leases.may_exist));

@@ -17,7 +17,6 @@ use crate::cli::migrate::libraries::Libraries;
 use crate::cli::migrate::report::Remark;
 use crate::cli::migrate::scope::{Scope, Slots};
 use crate::cli::migrate::source::{BATCH_KEYS, Caveats};
-use crate::cli::migrate::spooled::KeySet;
 
 /// How many databases are tried if INFO does not list them.
 const PROBED_DATABASES_MAX: u64 = 1024;
@@ -241,19 +240,16 @@ fn size(link: &mut Link) -> Result<u64, Interruption> {
     }
 }
 
-/// Lists the keys of a database that are within the scope, a page at a time.
-pub struct Scan<'a> {
+/// Lists the keys of a database, a page at a time. It may return a key twice.
+pub struct Scan {
     database: u64,
-    scope: &'a Scope,
     /// `None` after the last page.
     cursor: Option<Vec<u8>>,
-    /// Each key so far, in or out of scope. SCAN may return a key twice.
-    listed: KeySet,
 }
 
-impl<'a> Scan<'a> {
-    pub fn new(database: u64, scope: &'a Scope) -> Scan<'a> {
-        Scan { database, scope, cursor: Some(b"0".to_vec()), listed: KeySet::default() }
+impl Scan {
+    pub fn new(database: u64) -> Scan {
+        Scan { database, cursor: Some(b"0".to_vec()) }
     }
 
     pub fn next_page(&mut self, link: &mut Link) -> Result<Option<Vec<Key>>, Interruption> {
@@ -261,44 +257,39 @@ impl<'a> Scan<'a> {
         link.select(self.database)?;
         let count = BATCH_KEYS.to_string();
         let reply = link.require(&[b"SCAN", &cursor, b"COUNT", count.as_bytes()])?;
-        let (cursor, page) =
+        let (cursor, keys) =
             page(reply).ok_or_else(|| link.refusal("SCAN", "its reply is malformed"))?;
         self.cursor = Some(cursor).filter(|cursor| cursor != b"0");
-        let mut keys = Vec::new();
-        for key in page {
-            if self.listed.put(self.database, &key, [])? && self.scope.contains(self.database, &key)
-            {
-                keys.push(key);
-            }
-        }
         Ok(Some(keys))
     }
+}
 
-    /// After the last page: a doubt if the server has keys that it did not list. A raft-server
-    /// hides those that the user may not read. `keys_before` is the size before the scan.
-    pub fn hidden(
-        self,
-        link: &mut Link,
-        info: &Info,
-        keys_before: u64,
-    ) -> Result<Option<Remark>, Interruption> {
-        let (keys, listed) = (keys_before.min(size(link)?), self.listed.len());
-        if listed + info.expired_keys_max(self.database) >= keys {
-            return Ok(None);
-        }
-        // PREFIX needs the right to read every key that could have the prefix.
-        if let Some(prefix) = self.scope.prefix()
-            && link.call(&[b"PREFIX", prefix, b"LIMIT", b"1"])?.error().is_none()
-        {
-            return Ok(None);
-        }
-        let text = format!(
-            "{} lists only {listed} of its {keys} keys: let its user read all keys, or choose \
-             readable ones with --match",
-            link.address
-        );
-        Ok(Some(Remark::on_database(self.database, &text)))
+/// After a scan has found `listed` different keys: a doubt if the database has more. A raft-server
+/// hides those that the user may not read. `keys_before` is the size before the scan.
+pub fn hidden_keys(
+    link: &mut Link,
+    info: &Info,
+    scope: &Scope,
+    (database, keys_before): (u64, u64),
+    listed: u64,
+) -> Result<Option<Remark>, Interruption> {
+    link.select(database)?;
+    let keys = keys_before.min(size(link)?);
+    if listed + info.expired_keys_max(database) >= keys {
+        return Ok(None);
     }
+    // PREFIX needs the right to read every key that could have the prefix.
+    if let Some(prefix) = scope.prefix()
+        && link.call(&[b"PREFIX", prefix, b"LIMIT", b"1"])?.error().is_none()
+    {
+        return Ok(None);
+    }
+    let text = format!(
+        "{} lists only {listed} of its {keys} keys: let its user read all keys, or choose \
+         readable ones with --match",
+        link.address
+    );
+    Ok(Some(Remark::on_database(database, &text)))
 }
 
 pub fn libraries(link: &mut Link) -> Result<Libraries, Interruption> {

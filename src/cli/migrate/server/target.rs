@@ -2,6 +2,7 @@
 //!
 //! If a server of the cluster fails, the work continues on another. A Redis has no other.
 
+use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,11 +16,12 @@ use super::survey::{self, Info, Scan, Sharding};
 use super::write::{Change, Writer};
 use crate::cli::exit::{DENIED, FAILED, Failure};
 use crate::cli::migrate::contents::{Found, Key};
+use crate::cli::migrate::key_set::{KeySet, Occurrence};
 use crate::cli::migrate::libraries::Libraries;
 use crate::cli::migrate::report::Report;
 use crate::cli::migrate::scope::Scope;
 use crate::cli::migrate::source::Caveats;
-use crate::cli::migrate::spooled::{KeySet, List};
+use crate::cli::migrate::spooled::List;
 
 /// How long the cluster may be unavailable.
 const RETRY_FOR: Duration = Duration::from_secs(60);
@@ -168,16 +170,24 @@ fn list(
         return Ok(());
     }
     let info = Info::read(link)?;
-    for (database, size) in survey::databases(link, &info, scope, caveats)? {
-        let mut scan = Scan::new(database, scope);
+    let (sizes, mut listed) = (survey::databases(link, &info, scope, caveats)?, KeySet::default());
+    for &(database, _) in &sizes {
+        let mut scan = Scan::new(database);
         while let Some(page) = scan.next_page(link)? {
-            for key in page.into_iter().filter(|it| !Writer::is_temporary(it)) {
-                if known.get(database, &key)?.is_none() {
-                    keys.push(&(database, key))?;
-                }
-            }
+            page.iter().try_for_each(|key| listed.insert(database, key))?;
         }
-        caveats.doubts.extend(scan.hidden(link, &info, size)?);
+    }
+    let mut counts = BTreeMap::new();
+    listed.compare(known, |database, key, occurrence| {
+        *counts.entry(database).or_default() += u64::from(occurrence != Occurrence::Repeated);
+        let is_extra = occurrence == Occurrence::OnlyHere
+            && scope.contains(database, key)
+            && !Writer::is_temporary(key);
+        if is_extra { keys.push(&(database, key.to_vec())) } else { Ok(()) }
+    })?;
+    for size in sizes {
+        let count = counts.get(&size.0).copied().unwrap_or(0);
+        caveats.doubts.extend(survey::hidden_keys(link, &info, scope, size, count)?);
     }
     Ok(())
 }
