@@ -8,10 +8,11 @@ use std::cmp::Ordering;
 use std::ops::Deref;
 
 use super::partition_point;
-use super::sequence::{Entry, Text, Tree};
-use super::table::{Table, entry_hash};
+use super::sequence::{Entry, INLINE_BYTES_MAX, Layout, Sequence, Text, Tree, digest};
+use super::table::{Table, entry_hash, name_order, named};
 use crate::config::limits::{PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX};
 use crate::kv::bytes::{Bytes, Slice, parse_integer};
+use crate::kv::digest::Sum;
 
 /// The length of `i64::MIN` as text.
 const DIGITS_MAX: usize = 20;
@@ -30,6 +31,29 @@ impl Default for Set {
 }
 
 impl Set {
+    /// A set with more members is never packed, so the order of their insertion does not matter.
+    pub(in crate::kv) const PACKED_LEN_MAX: usize = PACKED_SET_INTEGERS_MAX;
+
+    /// Like `insert` for each. The members must be distinct, and beyond [`Set::PACKED_LEN_MAX`] they
+    /// must be in the order of [`Set::with_orders`].
+    pub(in crate::kv) fn of_distinct(members: &[Member<'_>]) -> Set {
+        if members.len() <= Set::PACKED_LEN_MAX {
+            let mut set = Set::default();
+            members.iter().for_each(|member| _ = set.insert(member));
+            return set;
+        }
+        let (mut tree, mut sum) = (Tree::builder(Set::LAYOUT), Sum::default());
+        for member in members {
+            let mut long = None;
+            let entry = named(Text::new(member, INLINE_BYTES_MAX, &mut long), Text::EMPTY);
+            sum.add(entry_hash(entry));
+            tree.push(entry);
+        }
+        Set { table: Table(Sequence::of_tree(tree.finish(), sum)), is_binary: false }
+    }
+
+    const LAYOUT: Layout = Layout { has_orders: true, has_values: false };
+
     pub(in crate::kv) fn len(&self) -> usize {
         self.table.0.len()
     }
@@ -90,6 +114,15 @@ impl Set {
         self.table.0.iter().map(|entry| self.member(entry))
     }
 
+    /// Like `iter`, with the number by which a large set orders each member.
+    pub(in crate::kv) fn with_orders(&self) -> impl Iterator<Item = (u64, Member<'_>)> {
+        let is_packed = self.table.0.tree().is_none();
+        let order = move |cursor, member: &Member<'_>| {
+            if is_packed { member.order() } else { cursor }
+        };
+        self.scan(0).map(move |(cursor, member)| (order(cursor, &member), member))
+    }
+
     /// See [`Hash::scan`](super::Hash::scan).
     pub(in crate::kv) fn scan(&self, cursor: u64) -> impl Iterator<Item = (u64, Member<'_>)> {
         self.table.scan(cursor).map(|entry| (entry.order, self.member(entry)))
@@ -140,6 +173,11 @@ impl Member<'_> {
             Member::Stored(slice) => *slice,
             Member::Printed { digits, start } => Slice::Packed(&digits[usize::from(*start)..]),
         }
+    }
+
+    /// See [`Set::with_orders`].
+    pub(in crate::kv) fn order(&self) -> u64 {
+        name_order(digest(self))
     }
 
     pub(in crate::kv) fn to_bytes(self) -> Bytes {

@@ -123,7 +123,7 @@ impl SortedSet {
         let order = score_order(score) + u64::from(or_equal);
         match &self.0 {
             Members::Packed(_) => self.partition_point(&|_, it| score_order(it) < order),
-            Members::Trees(trees) => trees.by_score.search(order, b"").0,
+            Members::Trees(trees) => trees.by_score.count_before(order),
         }
     }
 

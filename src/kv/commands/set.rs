@@ -48,7 +48,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "SINTER" "key [key ...]", at_least(1), Read(|r, a| combine(r, a, intersection)),
         [Read Set Slow] [From(0): Read],
         "returns the members that are in all of the sets";
-    "SUNION" "key [key ...]", at_least(1), Read(|r, a| combine(r, a, union)),
+    "SUNION" "key [key ...]", at_least(1), Read(|r, a| combine(r, a, sorted_union)),
         [Read Set Slow] [From(0): Read],
         "returns the members that are in any of the sets";
     "SDIFF" "key [key ...]", at_least(1), Read(|r, a| combine(r, a, difference)),
@@ -155,7 +155,7 @@ fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 /// The operands of a set operation, at least one. An absent key is `None`.
 type Operands<'a> = Vec<Option<&'a Set>>;
 
-/// The members of a result, each once.
+/// The members of a result, each once, and in an order that [`Set::of_distinct`] accepts.
 type Members<'a> = Result<Vec<Member<'a>>, Failure>;
 
 type Operation = for<'a> fn(Operands<'a>, &Budget) -> Members<'a>;
@@ -185,8 +185,7 @@ fn store(
     writer.budget.create(bytes)?;
     writer.budget.charge(Step::AddToSet, members.len())?;
     writer.budget.charge(Step::CopyBlock, bytes / BLOCK_BYTES)?;
-    let mut set = Set::default();
-    let len = members.iter().filter(|member| set.insert(member)).count();
+    let (len, set) = (members.len(), Set::of_distinct(&members));
     writer.replace_as(arguments.command(), destination, set.into());
     Ok(integer(len))
 }
@@ -217,7 +216,19 @@ fn intersection_up_to<'a>(limit: usize, operands: Operands<'a>, budget: &Budget)
 }
 
 fn union<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
-    sorted_members(operands.into_iter().flatten(), budget)
+    let merged = merge(operands.into_iter().flatten(), budget)?;
+    let mut members = Vec::from_iter(merged.into_iter().map(|(_, member)| member));
+    if members.len() <= Set::PACKED_LEN_MAX {
+        members.sort_unstable();
+    }
+    Ok(members)
+}
+
+/// Only for a reply, which is in bytewise order at any length.
+fn sorted_union<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
+    let mut members = union(operands, budget)?;
+    members.sort_unstable();
+    Ok(members)
 }
 
 /// Either looks up each member of the first set in the others, or collects the members of the
@@ -229,11 +240,11 @@ fn difference<'a>(operands: Operands<'a>, budget: &Budget) -> Members<'a> {
     if first.len().saturating_mul(others.len()) <= first.len() + other_members {
         return select(first, &others, false, usize::MAX, budget);
     }
-    let excluded = sorted_members(others.into_iter(), budget)?;
+    let excluded = merge(others.into_iter(), budget)?;
     let mut members = select(first, &[], false, usize::MAX, budget)?;
     budget.charge(Step::LookUp, members.len())?;
     budget.charge(Step::SortBlock, stored_bytes(&members) / BLOCK_BYTES)?;
-    members.retain(|member| excluded.binary_search(member).is_err());
+    members.retain(|member| excluded.binary_search(&(member.order(), *member)).is_err());
     Ok(members)
 }
 
@@ -269,8 +280,12 @@ fn select<'a>(
     Ok(selected)
 }
 
-/// The members of all the sets, each once.
-fn sorted_members<'a>(sets: impl Iterator<Item = &'a Set> + Clone, budget: &Budget) -> Members<'a> {
+/// The members of all the sets, each once. They are sorted as a large set is, so sorting only has
+/// to merge such sets.
+fn merge<'a>(
+    sets: impl Iterator<Item = &'a Set> + Clone,
+    budget: &Budget,
+) -> Result<Vec<(u64, Member<'a>)>, Failure> {
     budget.charge(Step::Merge, sets.clone().map(Set::len).sum())?;
     let mut members = Vec::new();
     let (mut distinct, mut held) = (0, 0);
@@ -282,7 +297,7 @@ fn sorted_members<'a>(sets: impl Iterator<Item = &'a Set> + Clone, budget: &Budg
         let more = (members.len() + set.len()).saturating_sub(held);
         budget.charge(Step::Collect, more)?;
         held += more;
-        members.extend(set.iter());
+        members.extend(set.with_orders());
         // A key may be named many times, and its members must not pile up.
         if members.len() > 2 * distinct {
             sort_distinct(&mut members);
@@ -293,7 +308,7 @@ fn sorted_members<'a>(sets: impl Iterator<Item = &'a Set> + Clone, budget: &Budg
     Ok(members)
 }
 
-fn sort_distinct(members: &mut Vec<Member<'_>>) {
+fn sort_distinct(members: &mut Vec<(u64, Member<'_>)>) {
     members.sort();
     members.dedup();
 }

@@ -8,11 +8,11 @@ use std::ops::Range;
 
 use triomphe::Arc;
 
-use super::entry::{Entries, Entry, Layout};
+use super::entry::{Entries, Entry};
 use super::leaf::Leaf;
 
 /// The capacity of a leaf.
-const LEAF_BYTES: usize = 2048;
+pub(super) const LEAF_BYTES: usize = 2048;
 
 /// The capacity of a branch.
 const BRANCH_CHILDREN: usize = 32;
@@ -29,7 +29,7 @@ pub(super) struct Subtree {
     /// The number of entries.
     pub(super) len: usize,
     /// The order of the first entry, if there is one.
-    first_order: u64,
+    pub(super) first_order: u64,
     node: Arc<Node>,
 }
 
@@ -64,17 +64,8 @@ impl Subtree {
         Subtree::new(Node::Leaf(leaf))
     }
 
-    /// Builds a tree of full nodes from the bottom up.
-    pub(super) fn collect<'a>(layout: Layout, entries: impl Iterator<Item = Entry<'a>>) -> Subtree {
-        let (mut level, mut leaf) = (Vec::new(), Leaf::new(layout));
-        for entry in entries {
-            leaf.push(entry);
-            if leaf.bytes() > LEAF_BYTES {
-                let next = leaf.split_off(leaf.entries().len() - 1);
-                level.push(Subtree::of_leaf(std::mem::replace(&mut leaf, next)));
-            }
-        }
-        level.push(Subtree::of_leaf(leaf.clone())); // without the spare capacity
+    /// Builds a tree of full nodes from the bottom up. There must be a leaf.
+    pub(super) fn of_leaves(mut level: Vec<Subtree>) -> Subtree {
         while level.len() > 1 {
             let branch = |children: &[Subtree]| Subtree::new(Node::Branch(children.to_vec()));
             level = level.chunks(BRANCH_CHILDREN).map(branch).collect();

@@ -12,7 +12,7 @@ use std::ops::Range;
 use super::allocation_bytes;
 use super::entry::{Entries, Entry, Layout, Long, Text};
 use super::leaf::Leaf;
-use super::node::{Place, Subtree};
+use super::node::{LEAF_BYTES, Place, Subtree};
 
 #[derive(Clone, Debug)]
 pub struct Tree {
@@ -53,9 +53,13 @@ impl Tree {
     }
 
     pub fn collect<'a>(layout: Layout, entries: impl Iterator<Item = Entry<'a>>) -> Tree {
-        let mut size = Size::default();
-        let root = Subtree::collect(layout, entries.inspect(|entry| size.add(*entry, layout)));
-        Tree { root, layout, size }
+        let mut builder = Tree::builder(layout);
+        entries.for_each(|entry| builder.push(entry));
+        builder.finish()
+    }
+
+    pub fn builder(layout: Layout) -> TreeBuilder {
+        TreeBuilder { full: Vec::new(), leaf: Leaf::new(layout), layout, size: Size::default() }
     }
 
     pub fn len(&self) -> usize {
@@ -110,6 +114,18 @@ impl Tree {
             }
         }
         (start + low, None)
+    }
+
+    /// In a sorted tree, the number of entries with a lower order. Beyond its ends that is quick.
+    pub fn count_before(&self, order: u64) -> usize {
+        let last = || self.root.leaf_at(self.len() - 1).0.orders.last();
+        if self.len() == 0 || order <= self.root.first_order {
+            0
+        } else if last() < Some(&order) {
+            self.len()
+        } else {
+            self.search(order, b"").0
+        }
     }
 
     /// Tests for keys that come in ascending order. That takes one descent per leaf, not per key.
@@ -188,6 +204,30 @@ impl Tree {
     /// Moves a part to new allocations. Returns the position to continue at, or `None` at the end.
     pub fn defragment(&mut self, position: usize, work_bytes: &mut usize) -> Option<usize> {
         (position < self.len()).then(|| position + self.root.defragment(position, work_bytes))
+    }
+}
+
+/// Makes a tree from its entries in order, much faster than [`Tree::push`].
+pub struct TreeBuilder {
+    full: Vec<Subtree>,
+    leaf: Leaf,
+    layout: Layout,
+    size: Size,
+}
+
+impl TreeBuilder {
+    pub fn push(&mut self, entry: Entry<'_>) {
+        self.size.add(entry, self.layout);
+        self.leaf.push(entry);
+        if self.leaf.bytes() > LEAF_BYTES {
+            let next = self.leaf.split_off(self.leaf.entries().len() - 1);
+            self.full.push(Subtree::of_leaf(std::mem::replace(&mut self.leaf, next)));
+        }
+    }
+
+    pub fn finish(mut self) -> Tree {
+        self.full.push(Subtree::of_leaf(self.leaf.clone())); // without the spare capacity
+        Tree { root: Subtree::of_leaves(self.full), layout: self.layout, size: self.size }
     }
 }
 

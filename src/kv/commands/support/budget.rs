@@ -191,7 +191,7 @@ impl Budget {
     /// Charges for taking a step this many times.
     #[inline]
     pub(in crate::kv) fn charge(&self, step: Step, count: usize) -> Result<(), Failure> {
-        if self.memory.is_none() {
+        if self.memory.is_none() || count == 0 {
             return Ok(());
         }
         let price = step.price();
@@ -228,8 +228,9 @@ impl Budget {
         self.hold(bytes).map(|()| self.end_command())
     }
 
+    #[inline]
     fn allocate(&self, bytes: usize, part: fn(&Memory) -> &Cell<usize>) -> Result<(), Failure> {
-        let Some(memory) = &self.memory else { return Ok(()) };
+        let Some(memory) = self.memory.as_ref().filter(|_| bytes > 0) else { return Ok(()) };
         let total_bytes = || memory.bytes_max - memory.left() + bytes;
         let later_bytes = || memory.later_bytes(self.reply_bytes.used.get());
         let is_refused = |it: &Rc<dyn Supervisor>| !it.allows_memory(total_bytes(), later_bytes());

@@ -80,3 +80,28 @@ fn spop_is_random_but_equal_on_equal_servers() {
     }
     assert_eq!(seen.len(), 12, "every ordered pair of distinct members");
 }
+
+#[test]
+fn a_stored_result_is_the_set_that_adding_its_members_gives() {
+    let members = |numbers: std::ops::Range<usize>, prefix: &str| -> String {
+        numbers.map(|it| format!(" {prefix}{it}")).collect()
+    };
+    let long = "x".repeat(300);
+    for (len, prefix) in [(512, ""), (513, ""), (129, "m"), (3_000, "m"), (600, long.as_str())] {
+        let mut client = Client::new();
+        let [all, low, high] = [0..len, 0..len / 2, len / 3..len].map(|it| members(it, prefix));
+        client.check(&format!("SADD all{all}\nSADD low{low}\nSADD high{high}\nSADD other y"));
+        let expected = ["SMEMBERS all", "OBJECT ENCODING all"].map(|line| client.run(line));
+        for store in
+            ["SUNIONSTORE to high low", "SINTERSTORE to all all", "SDIFFSTORE to all other"]
+        {
+            client.check(&format!("{store} => :{len}\nSINTERCARD 2 to high => :{}", len - len / 3));
+            let stored = ["SMEMBERS to", "OBJECT ENCODING to"].map(|line| client.run(line));
+            assert!(stored == expected, "{store}, with {len} members");
+        }
+        let mut sorted = Vec::from_iter(all.split_whitespace());
+        sorted.sort_unstable();
+        assert!(client.run("SUNION high low") == format!("Set[{}]", sorted.join(" ")));
+        client.check(&format!("SDIFFSTORE to all{} => :{}", " other low".repeat(9), len - len / 2));
+    }
+}
