@@ -1,7 +1,9 @@
 //! All users, by name.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use imbl::OrdMap;
+use imbl::ordmap::DiffItem;
 
 use super::revocation::keeps_rights;
 use super::{History, PeerSecret, Rule, User, UserChange, UsersError};
@@ -30,8 +32,8 @@ struct UserTable {
     was_ever_protected: bool,
     history: History,
     peer_secret: Option<PeerSecret>,
-    by_name: BTreeMap<Bytes, Arc<User>>,
-    by_revision: BTreeMap<u64, Arc<User>>,
+    by_name: OrdMap<Bytes, Arc<User>>,
+    by_revision: OrdMap<u64, Arc<User>>,
 }
 
 impl Default for Users {
@@ -61,6 +63,20 @@ impl Users {
     /// Every user, in the order of their names.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Bytes, &Arc<User>)> {
         self.0.by_name.iter()
+    }
+
+    /// The users that differ in `earlier`, with `None` for a deleted one. If this table was made
+    /// from that one, the time depends only on the number of changes.
+    pub(crate) fn changes_since<'a>(
+        &'a self,
+        earlier: &'a Users,
+    ) -> impl Iterator<Item = (&'a Bytes, Option<&'a Arc<User>>)> {
+        earlier.0.by_name.diff(&self.0.by_name).map(|change| match change {
+            DiffItem::Add(name, user) | DiffItem::Update { new: (name, user), .. } => {
+                (name, Some(user))
+            }
+            DiffItem::Remove(name, _) => (name, None),
+        })
     }
 
     /// Whether authentication is on: `default` is off or needs a password.
@@ -255,7 +271,7 @@ impl Users {
 
     /// Validates and adds the next user of a snapshot.
     pub(in crate::kv) fn load(&mut self, name: &[u8], user: User, last_index: u64) -> Validation {
-        let last = self.0.by_name.last_key_value();
+        let last = self.0.by_name.get_max();
         ensure(last.is_none_or(|(last, _)| **last < *name), "users are not in order")?;
         ensure(self.0.by_name.len() < USERS_MAX, "there are too many users")?;
         ensure(check_name(name).and(user.check_limits()).is_ok(), "a user exceeds a limit")?;

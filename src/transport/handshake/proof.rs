@@ -16,7 +16,7 @@
 //!
 //! The proof covers only the start of a connection. Only TLS protects the traffic itself.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -48,11 +48,14 @@ pub(crate) type Salt = (u32, [u8; 16]);
 /// Computes the slow hash of this server's password, unless the salt is unacceptable.
 pub(crate) type Hasher = Box<dyn Fn(Salt) -> Option<Key> + Send + Sync>;
 
+/// The stored passwords that admit a server which lacks the secret.
+pub(crate) type Passwords = Vec<(Salt, Key)>;
+
 /// What a server knows from its log.
 pub(crate) struct ClusterKeys {
     pub(crate) secret: Key,
-    /// The stored passwords that admit a server which lacks the secret.
-    pub(crate) passwords: Vec<(Salt, Key)>,
+    /// Finding them visits all users, which a change of one user should not wait for.
+    pub(crate) passwords: LazyLock<Passwords, Box<dyn FnOnce() -> Passwords + Send>>,
     /// A peer that proves none of these is refused.
     pub(crate) is_required: bool,
 }
@@ -90,7 +93,7 @@ impl PeerKeys {
     fn challenge(&self) -> Challenge {
         let mut challenge = Challenge { nonce: [0; 16], salts: Vec::new() };
         getrandom::fill(&mut challenge.nonce).expect("the system provides random bytes");
-        for (salt, _) in self.cluster.read().iter().flat_map(|it| &it.passwords) {
+        for (salt, _) in self.cluster.read().iter().flat_map(|it| &*it.passwords) {
             if challenge.salts.len() < SALTS_MAX && !challenge.salts.contains(salt) {
                 challenge.salts.push(*salt);
             }
@@ -209,7 +212,7 @@ mod tests {
     /// A server in place 2 whose log has this secret and this password.
     fn member(secret: u8, password: u8) -> PeerKeys {
         let keys = with_password(0);
-        let passwords = vec![(SALT, [password; 32])];
+        let passwords = LazyLock::new(Box::new(move || vec![(SALT, [password; 32])]) as _);
         keys.set(Some(ClusterKeys { secret: [secret; 32], passwords, is_required: true }));
         keys
     }

@@ -7,10 +7,10 @@
 //!   *provisional* if they differ from the snapshot's, because the last entries may never commit.
 //! - The password from `[auth] password_file` is in force before the cluster has stored one.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use imbl::OrdMap;
 use parking_lot::{Mutex, RwLock};
 
 use crate::kv::bytes::Bytes;
@@ -45,7 +45,7 @@ pub struct Accounts {
     pub awaits_first_password: bool,
     /// They come from the recovered log, and may hold a grant that never commits.
     pub is_provisional: bool,
-    rights: BTreeMap<Bytes, Arc<Rights>>,
+    rights: OrdMap<Bytes, Arc<Rights>>,
 }
 
 impl Directory {
@@ -109,14 +109,20 @@ impl Accounts {
             users = Users::default();
             users.apply(0, UserChange::FirstPassword(hash)).expect("a new `default` has space");
         }
-        let rights = users.iter().map(|(name, user)| {
-            let unchanged = previous.filter(|previous| previous.users.get(name) == Some(user));
-            let rights = unchanged.and_then(|previous| previous.rights(name).cloned());
-            (name.clone(), rights.unwrap_or_else(|| Arc::new(Rights::of(name, user))))
-        });
+        let mut rights = previous.map(|it| it.rights.clone()).unwrap_or_default();
+        let changes = match previous {
+            Some(previous) => Vec::from_iter(users.changes_since(&previous.users)),
+            None => Vec::from_iter(users.iter().map(|(name, user)| (name, Some(user)))),
+        };
+        for (name, user) in changes {
+            match user {
+                Some(user) => rights.insert(name.clone(), Arc::new(Rights::of(name, user))),
+                None => rights.remove(name),
+            };
+        }
         Accounts {
             generation: previous.map_or(1, |previous| previous.generation + 1),
-            rights: rights.collect(),
+            rights,
             awaits_first_password: first.is_some(),
             is_provisional: false,
             users,
@@ -166,6 +172,30 @@ mod tests {
         assert!(directory.requires_authentication());
         assert!(directory.publish(Users::default(), |_| true).is_some());
         assert!(!directory.requires_authentication());
+    }
+
+    #[test]
+    fn the_rights_follow_every_change_among_many_users() {
+        let (mut users, mut random) = (Users::default(), fastrand::Rng::with_seed(1));
+        let mut accounts = Accounts::new(users.clone(), None, None);
+        let name = |number: u32| Bytes::from(format!("user{number}"));
+        for index in 1..3_000 {
+            let name = name(random.u32(..400));
+            let change = match random.u8(..4) {
+                0 => UserChange::Delete { names: vec![name] },
+                1 => UserChange::Set { name, rules: vec![Rule::Reset] },
+                _ => UserChange::Set { name, rules: vec![Rule::AllKeys, Rule::AllCommands] },
+            };
+            users.apply(index, change).expect("a valid change");
+            if random.bool() {
+                accounts = Accounts::new(users.clone(), None, Some(&accounts));
+            }
+        }
+        let accounts = Accounts::new(users.clone(), None, Some(&accounts));
+        for name in (0..400).map(name) {
+            let expected = users.get(&name).map(|user| Rights::of(&name, user).may_back_up());
+            assert_eq!(accounts.rights(&name).map(|it| it.may_back_up()), expected, "{name:?}");
+        }
     }
 
     #[test]

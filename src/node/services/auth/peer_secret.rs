@@ -4,6 +4,7 @@
 //! Every cluster gets a secret, so that a server which is down when the first password is set can
 //! return. The leader demands it in a second entry, once every member has stored the first.
 
+use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use crate::node::error::ServeError;
 use crate::node::peers::Peers;
 use crate::raft::Raft;
 use crate::raft::types::Index;
-use crate::transport::handshake::proof::{ClusterKeys, Hasher, PeerKeys};
+use crate::transport::handshake::proof::{ClusterKeys, Hasher, Passwords, PeerKeys};
 
 /// A new cluster gets its secret at once. One that waits for an upgrade is checked less often.
 const EARLY_INTERVAL: Duration = Duration::from_millis(20);
@@ -38,19 +39,22 @@ pub fn initial_keys(place: u32, password: Option<&Password>) -> PeerKeys {
     PeerKeys::new(place, hasher)
 }
 
-/// A peer gets all keys, so only the password of a user who may take a backup admits one.
-pub fn cluster_keys(accounts: &Accounts) -> Option<ClusterKeys> {
+pub fn cluster_keys(accounts: &Arc<Accounts>) -> Option<ClusterKeys> {
     let PeerSecret { secret: Secret(secret), is_demanded } = *accounts.users.peer_secret()?;
+    let is_required = is_demanded && accounts.users.requires_authentication();
+    let accounts = Arc::clone(accounts);
+    let passwords = LazyLock::new(Box::new(move || admitting_passwords(&accounts)) as _);
+    Some(ClusterKeys { secret, passwords, is_required })
+}
+
+/// A peer gets all keys, so only the password of a user who may take a backup admits one.
+fn admitting_passwords(accounts: &Accounts) -> Passwords {
     let may_back_up = |name: &[u8]| accounts.rights(name).is_some_and(|it| it.may_back_up());
     let mut users = Vec::from_iter(accounts.users.iter());
     users.retain(|(name, user)| user.is_enabled() && may_back_up(name));
     users.sort_by_key(|(name, _)| ***name != *DEFAULT_USER);
     let hashes = users.iter().flat_map(|(_, user)| user.passwords());
-    Some(ClusterKeys {
-        secret,
-        passwords: hashes.map(|it| ((it.iterations, it.salt), it.hash)).collect(),
-        is_required: is_demanded && accounts.users.requires_authentication(),
-    })
+    hashes.map(|it| ((it.iterations, it.salt), it.hash)).collect()
 }
 
 pub fn start(setup: &Setup, auth: &Auth, peers: &Peers) -> Result<(), ServeError> {

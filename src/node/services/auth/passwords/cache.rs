@@ -4,6 +4,8 @@
 //! It has at most one entry per stored hash.
 
 use std::collections::HashMap;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 use ring::hmac;
@@ -20,6 +22,8 @@ pub type Fingerprint = [u8; 32];
 pub struct PasswordCache {
     key: hmac::Key,
     verified: Mutex<HashMap<PasswordHash, Fingerprint>>,
+    /// The length of `verified` after the last [`retain`](Self::retain) that had an effect.
+    retained: AtomicUsize,
 }
 
 /// What the cache knows about a password and a user's stored hashes.
@@ -36,7 +40,7 @@ pub enum Lookup {
 impl PasswordCache {
     pub fn new() -> PasswordCache {
         let key = hmac::Key::new(hmac::HMAC_SHA256, &passwords::random::<32>());
-        PasswordCache { key, verified: Mutex::default() }
+        PasswordCache { key, verified: Mutex::default(), retained: AtomicUsize::new(0) }
     }
 
     /// Equal only for the same password and the same `context`.
@@ -89,11 +93,15 @@ impl PasswordCache {
         is_stored
     }
 
-    /// Forgets the passwords that no user has.
+    /// Forgets the passwords that no user has. That visits all users, so it is done only once the
+    /// cache has doubled. Until then such a password admits nobody, because no hash leads to it.
     pub fn retain(&self, users: &Users) {
         let stored = users.iter().flat_map(|(_, user)| user.passwords());
         let mut verified = self.verified.lock();
-        *verified = stored.filter_map(|hash| Some((*hash, *verified.get(hash)?))).collect();
+        if verified.len() > 2 * self.retained.load(Relaxed) {
+            *verified = stored.filter_map(|hash| Some((*hash, *verified.get(hash)?))).collect();
+            self.retained.store(verified.len(), Relaxed);
+        }
     }
 }
 
