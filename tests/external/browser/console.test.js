@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import http from 'node:http';
 import { after, before, test } from 'node:test';
-import { openPage, startCluster } from './support.js';
+import { openPage, startCluster, waitFor } from './support.js';
 
 let cluster, browser, page, input;
 
@@ -19,9 +19,9 @@ after(async () => {
   await cluster?.stop();
 });
 
-/** Types a command, and resolves to the text of its replies. */
+/** Types a command, and resolves to the text of its replies. Null keeps the chosen server. */
 async function send(server, command) {
-  await page.getByLabel('Server for the console').selectOption(String(server));
+  if (server) await page.getByLabel('Server for the console').selectOption(String(server));
   await input.fill(command);
   await input.press('Enter');
   return page.locator('.console-row:last-child:not([aria-busy]) .console-replies').innerText();
@@ -63,6 +63,30 @@ test('EXPLAIN draws the path with measured times, and executes nothing', async (
   assert.deepEqual(browser.errors, []);
 });
 
+test('the console keeps its database, and refuses what would end with its connection', async () => {
+  const database = page.locator('.console-prompt').getByRole('status');
+  const values = () => cluster.send(1, 'GET where\nSELECT 1\nGET where');
+  await cluster.send(1, 'SET where zero\nSELECT 1\nSET where one');
+  assert.equal(await send(1, 'SELECT 1'), 'OK');
+  assert.match(await send(1, 'SELECT 99'), /out of range/);
+  assert.equal(await database.textContent(), 'db 1');
+  assert.equal(await send(2, 'FLUSHDB'), 'OK');
+  assert.equal(await values(), '+zero\n+OK\n_');
+
+  // Until the reply, the page cannot know which database the next command is meant for.
+  await input.fill('BLPOP gate 0\nMULTI\nSELECT 0\nEXEC');
+  await input.press('Enter');
+  assert.match(await send(2, 'SET where early'), /Nothing was sent/);
+  await cluster.send(1, 'SELECT 1\nRPUSH gate open');
+  await database.filter({ hasText: 'db 0' }).waitFor();
+  assert.equal(await send(2, 'GET where'), 'zero');
+
+  for (const line of ['CLIENT SETNAME a', 'client tracking on', 'READONLY', 'SSUBSCRIBE a']) {
+    assert.match(await send(2, line), /^\(error\) .* needs a lasting connection/, line);
+  }
+  assert.match(await send(2, 'UNWATCH'), /must be sent as a whole/);
+});
+
 test('a page from another port of this host can neither write nor read', async (context) => {
   const site = http.createServer((_, response) => response.end('another site'));
   await once(site.listen(0, '127.0.0.1'), 'listening');
@@ -80,4 +104,17 @@ test('a page from another port of this host can neither write nor read', async (
   }, cluster.url(1).replace('localhost', '127.0.0.1'));
   assert.deepEqual(results, ['blocked', 'opaque', 'blocked']);
   assert.equal(await cluster.send(1, 'GET forged'), '_');
+});
+
+test('the console starts at the server of its page, and follows the page', async () => {
+  const home = (await cluster.leader()) === 2 ? 3 : 2;
+  await page.goto(cluster.url(home));
+  const chooser = page.getByLabel('Server for the console');
+  await waitFor('the list of servers', () => chooser.inputValue());
+  assert.equal(await chooser.inputValue(), String(home));
+  assert.equal(await send(home, 'SET color blue'), 'OK');
+  cluster.kill(home);
+  await chooser.locator('option:disabled', { hasText: `n${home} (unreachable)` })
+    .waitFor({ state: 'attached' });
+  assert.equal(await send(null, 'GET color'), 'blue');
 });

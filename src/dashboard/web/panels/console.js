@@ -6,6 +6,7 @@ import { History } from './console-history.js';
 import { replyLines, shorten, summaryOf, withoutSecrets } from './console-text.js';
 import { createSequenceDialog } from './sequence.js';
 
+/** @import {Condition, ServerView} from '../shared/types.js' */
 /** @import {Reply} from './console-text.js' */
 /** @import {Diagram} from './sequence.js' */
 
@@ -15,6 +16,7 @@ import { createSequenceDialog } from './sequence.js';
  * @property {Reply} reply The last reply.
  * @property {Reply[]} [replies] All replies, if there are several.
  * @property {number} elapsed_us As the server has measured it.
+ * @property {number} [database] The one that the commands have selected, if any.
  * @property {Diagram} [diagram]
  */
 
@@ -27,16 +29,28 @@ const INPUT_ROWS_MAX = 6;
 /** A browser opens six connections to a server. The picture and the teaching controls need two. */
 const PENDING_MAX = 4;
 
+/** FAULT does not wait, and may be what the others are waiting for. */
+const FAULT = /^FAULT\b[^\n]*$/i;
+const SELECT = /^\W*SELECT\b/im;
+
+/** @type {Condition[]} */
+const DOWN = ['crashed', 'starting', 'unreachable'];
+
 /**
  * @param {HTMLElement} container
  * @param {Api} api
- * @returns {{setServers: (ids: number[]) => void}}
+ * @returns {{setServers: (servers: ServerView[], relayId: number) => void}}
  */
 export function createConsole(container, api) {
   const log = html('div', {
     class: 'console-log', role: 'log', 'aria-label': 'Replies', tabindex: 0, hidden: true,
   });
   const chooser = html('select', { 'aria-label': 'Server for the console' });
+  const selected = html('span', { class: 'badge', role: 'status', title: 'SELECT changes it.' });
+  /** Until the user chooses a server, the console uses the page's. @type {number | null} */
+  let chosen = null;
+  let [database, isSelecting] = [0, false];
+  chooser.addEventListener('change', () => (chosen = Number(chooser.value)));
   const prompt = createPrompt(send);
   const examples = html('div',
     { class: 'console-examples', role: 'group', 'aria-label': 'Examples' },
@@ -54,10 +68,11 @@ export function createConsole(container, api) {
   const dialog = createSequenceDialog();
   container.append(html('section', { class: 'card console', 'aria-label': 'Console' }, log,
     html('div', { class: 'console-prompt' },
-      html('h2', {}, 'Console'), chooser, prompt.input, button('Send', prompt.submit),
-      expand, clear, examples),
+      html('h2', {}, 'Console'), chooser, selected, prompt.input,
+      button('Send', prompt.submit), expand, clear, examples),
     dialog.element));
   showLog();
+  setText(selected, 'db 0');
 
   function showLog() {
     examples.hidden = log.childElementCount > 0;
@@ -68,54 +83,69 @@ export function createConsole(container, api) {
   async function send(command) {
     const server = Number(chooser.value);
     const pending = log.querySelectorAll(`[aria-busy][data-server="${server}"]`).length;
-    const row = createRow(server, command);
+    const row = createRow(server, database, command);
     log.append(row.element);
     const done = [...log.querySelectorAll('.console-row:not([aria-busy])')];
     done.slice(0, -ROWS_MAX).forEach((old) => old.remove());
     showLog();
     log.scrollTop = log.scrollHeight;
-    const result = await request(api, server, command, pending);
+    const result = await request(server, command, pending);
     const wasAtEnd = log.scrollHeight - log.scrollTop - log.clientHeight < 8;
     const { diagram, reply } = result;
     const open = diagram && (() => dialog.show(shorten(withoutSecrets(command)), reply, diagram));
     row.finish(result, open);
     // The start of a long reply matters more than its end.
     if (wasAtEnd) log.scrollTop = row.element.offsetTop;
-    open?.();
+    if (container.isConnected) open?.(); // the user may have been logged out meanwhile
+  }
+
+  /**
+   * Never rejects: a failure becomes an error reply.
+   * @param {number} server
+   * @param {string} command
+   * @param {number} pending The commands that already wait for this server.
+   * @returns {Promise<Result>}
+   */
+  async function request(server, command, pending) {
+    /** @type {(text: string) => Result} */
+    const failure = (text) => ({ reply: { type: 'error', text }, elapsed_us: 0 });
+    if (!server) return failure('No server is known yet. Nothing was sent.');
+    const [isFault, selects] = [FAULT.test(command), SELECT.test(command)];
+    if (isSelecting && !isFault) return failure('SELECT has no reply yet. Nothing was sent.');
+    if (pending >= PENDING_MAX && !isFault) {
+      return failure(`${pending} commands are waiting for n${server}. Nothing was sent.`);
+    }
+    const path = /^EXPLAIN\b[^\n]*$/i.test(command) ? 'api/explain' : 'api/command';
+    // An older server cannot keep a database, and refuses a path with a number.
+    const suffix = selects || (database > 0 && !isFault) ? `/${database}` : '';
+    if (selects) isSelecting = true;
+    try {
+      const result = /** @type {Result} */ (await api.post(server, path + suffix, { command }));
+      database = result.database ?? database;
+      setText(selected, `db ${database}`);
+      return result;
+    } catch (error) {
+      return failure(error instanceof Error ? error.message : String(error));
+    } finally {
+      if (selects) isSelecting = false;
+    }
   }
 
   return {
-    setServers(ids) {
-      if (ids.join() === [...chooser.options].map(({ value }) => value).join()) return;
-      const chosen = Number(chooser.value);
-      chooser.replaceChildren(...ids.map((id) => html('option', { value: id }, `n${id}`)));
-      if (ids.includes(chosen)) chooser.value = String(chosen);
+    setServers(servers, relayId) {
+      if (chooser.length !== servers.length) {
+        chooser.replaceChildren(...servers.map(() => html('option')));
+      }
+      servers.forEach(({ id, condition }, position) => {
+        const option = chooser.options[position];
+        setAttributes(option, { value: id, disabled: DOWN.includes(condition) });
+        setText(option, condition === 'up' ? `n${id}` : `n${id} (${condition})`);
+      });
+      if (!servers.some((it) => it.id === chosen && !DOWN.includes(it.condition))) chosen = null;
+      const value = String(chosen ?? relayId);
+      if (chooser.value !== value) chooser.value = value;
     },
   };
-}
-
-/**
- * Never rejects: a failure becomes an error reply.
- * @param {Api} api
- * @param {number} server
- * @param {string} command
- * @param {number} pending The commands that already wait for this server.
- * @returns {Promise<Result>}
- */
-async function request(api, server, command, pending) {
-  /** @type {(text: string) => Result} */
-  const failure = (text) => ({ reply: { type: 'error', text }, elapsed_us: 0 });
-  if (!server) return failure('No server is known yet. Nothing was sent.');
-  // FAULT does not wait, and may be what the others are waiting for.
-  if (pending >= PENDING_MAX && !/^FAULT\b[^\n]*$/i.test(command)) {
-    return failure(`${pending} commands are waiting for n${server}. Nothing was sent.`);
-  }
-  const path = /^EXPLAIN\b[^\n]*$/i.test(command) ? 'api/explain' : 'api/command';
-  try {
-    return /** @type {Result} */ (await api.post(server, path, { command }));
-  } catch (error) {
-    return failure(error instanceof Error ? error.message : String(error));
-  }
 }
 
 /**
@@ -168,16 +198,17 @@ function createPrompt(send) {
 /**
  * A command that waits for its reply.
  * @param {number} server
+ * @param {number} database
  * @param {string} command
  * @returns {{element: HTMLElement, finish: (result: Result, openDiagram?: () => void) => void}}
  */
-function createRow(server, command) {
+function createRow(server, database, command) {
   const replies = html('div', { class: 'console-replies' },
     html('pre', { class: 'muted' }, 'waiting…'));
   const elapsed = html('span', { class: 'console-elapsed muted' });
   const attributes = { class: 'console-row', 'data-server': server, 'aria-busy': 'true' };
   const element = html('div', attributes,
-    html('span', { class: 'badge' }, server ? `n${server}` : '–'),
+    html('span', { class: 'badge' }, server ? `n${server}` : '–', database > 0 && `[${database}]`),
     html('pre', { class: 'console-command' }, shorten(withoutSecrets(command))), replies, elapsed);
   return {
     element,

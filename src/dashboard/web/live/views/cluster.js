@@ -73,7 +73,7 @@ export function createClusterView(container, model, connection, refresh) {
       toolbar.render(leader);
       board.setLinksEnabled(model.isTeaching && !model.isLost);
       board.render(frame);
-      commandLine.setServers(frame.servers.map(({ id }) => id));
+      commandLine.setServers(frame.servers, connection.relayId);
       if (shownEvents !== model.timeline.version) board.showEvents(model.timeline.events);
       shownEvents = model.timeline.version;
       const server = frame.servers.find(({ id }) => id === selected?.id);

@@ -1,4 +1,7 @@
 //! `/api/command` and `/api/explain`: commands from the dashboard's console.
+//!
+//! `/api/command/3` executes in database 3. The number is in the path, because an older server
+//! would ignore it in the body, and execute the command in database 0.
 
 use std::io::Read;
 use std::sync::Arc;
@@ -12,6 +15,7 @@ use serde_json::{Value, json};
 use super::relay::Relay;
 use super::script::Script;
 use super::{Call, replies};
+use crate::kv::database::Database;
 use crate::node::client::ClientSocket;
 use crate::node::context::Node;
 use crate::node::ext::dashboard::diagram;
@@ -49,20 +53,30 @@ pub struct Share<'a> {
 }
 
 /// `/api/command`. An error of a command is a reply like any other, and has the status 200.
-pub fn execute(node: &Arc<Node>, call: Call<'_>, text: &str) -> Result<Response, Response> {
-    Ok(Response::json(&run(node, call, Script::parse(text))?))
+pub fn execute(
+    node: &Arc<Node>,
+    call: Call<'_>,
+    database: Database,
+    text: &str,
+) -> Result<Response, Response> {
+    Ok(Response::json(&run(node, call, database, Script::parse(text))?))
 }
 
 /// `/api/explain`: the reply to EXPLAIN and, unless that is an error, its `diagram`. The word
 /// EXPLAIN may be left out.
-pub fn explain(node: &Arc<Node>, call: Call<'_>, text: &str) -> Result<Response, Response> {
+pub fn explain(
+    node: &Arc<Node>,
+    call: Call<'_>,
+    database: Database,
+    text: &str,
+) -> Result<Response, Response> {
     let has_name = starts_with_word(text, "EXPLAIN");
     let line = format!("{}{}\n", if has_name { "" } else { "EXPLAIN " }, text.trim());
     let script = match line.lines().count() {
         1 => Script::parse(&line),
         _ => Err("EXPLAIN takes one command, on one line".to_owned()),
     };
-    let mut result = run(node, call, script)?;
+    let mut result = run(node, call, database, script)?;
     if result["reply"]["type"] != "error" {
         // The connection has checked the user's rights. This session only finds the route.
         let mut session =
@@ -106,10 +120,12 @@ impl Console {
     }
 }
 
-/// Executes `script` on a new client connection, as the request's user.
+/// Executes `script` on a new client connection, as the request's user. The result has a
+/// `database` if the script has selected one.
 fn run(
     node: &Arc<Node>,
     call: Call<'_>,
+    database: Database,
     script: Result<Script, String>,
 ) -> Result<Value, Response> {
     let refuse = |reply| Ok(result(vec![reply], Duration::ZERO));
@@ -122,14 +138,18 @@ fn run(
             .map_err(|error| Response::text(503, format!("cannot open a socket: {error}")))?;
         client_acceptor::admit(node, socket, call.caller.address, Default::default());
         let mut relay = Relay::new(own_end);
-        if let Some(credentials) = Credentials::of(call.request)
-            && let Err(refusal) = relay.log_in(&credentials)
-        {
+        let login = Credentials::of(call.request).map_or(Ok(()), |it| relay.log_in(&it));
+        if let Err(refusal) = login.and_then(|()| relay.select(database)) {
             return refuse(refusal);
         }
         let start = Instant::now();
-        let replies = relay.execute(&script.text, script.command_count);
-        Ok(result(replies, start.elapsed()))
+        let replies = relay.execute(&script.text, script.commands.len());
+        let selected = script.selected(&replies);
+        let mut result = result(replies, start.elapsed());
+        if let Some(database) = selected {
+            result["database"] = json!(database);
+        }
+        Ok(result)
     })?
 }
 

@@ -37,6 +37,7 @@ use self::logins::Logins;
 use self::sites::Sites;
 use crate::config::ServerConfig;
 use crate::dashboard::assets;
+use crate::kv::database::Database;
 use crate::node::context::Node;
 use crate::node::ext::dashboard::cluster_json;
 use crate::node::ext::http::access::check_may_monitor;
@@ -129,19 +130,22 @@ impl Dashboard {
             return request.require_method("GET, HEAD").map(|()| self.session(node, call));
         }
         self.policy.check(call.caller)?;
-        match request.path.as_str() {
-            "/api/cluster" => {
+        let numbered = request.path.rsplit_once('/');
+        let numbered =
+            numbered.and_then(|(path, it)| Some((path, Database::new(it.parse().ok()?)?)));
+        match numbered.unwrap_or((&request.path, Database::FIRST)) {
+            ("/api/cluster", Database::FIRST) => {
                 request.require_method("GET, HEAD")?;
                 self.cluster(node?, call)
             }
-            path @ ("/api/command" | "/api/explain") => {
+            (path @ ("/api/command" | "/api/explain"), database) => {
                 request.require_method("POST")?;
                 let node = node?;
                 self.check_may_connect(node, call)?;
                 let (text, _share) = self.console.read_command(call, input)?;
                 match path {
-                    "/api/command" => console::execute(node, call, &text),
-                    _ => console::explain(node, call, &text),
+                    "/api/command" => console::execute(node, call, database, &text),
+                    _ => console::explain(node, call, database, &text),
                 }
             }
             _ => Err(Response::text(404, "there is no such path")),

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::replies::{self, Replies};
 use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::node::ext::http::access::Credentials;
 use crate::protocol::Protocol;
@@ -40,13 +41,29 @@ impl Relay {
     pub fn log_in(&mut self, Credentials { user, password }: &Credentials) -> Result<(), Value> {
         // A request in RESP has the form of a reply that is an array of values.
         let arguments = [b"AUTH", &user[..], &password[..]].map(|it| Reply::Value(Bytes::from(it)));
-        let (mut request, mut replies) = (Vec::new(), Replies::default());
+        let mut request = Vec::new();
         Protocol::Resp2.encode_into(&Reply::List(arguments.into()), &mut request);
-        let _no_reply = self.transfer(&request, 1, &mut replies);
+        self.prepare("the login", &request)
+    }
+
+    /// Sends SELECT, unless a new connection is in that database anyway.
+    pub fn select(&mut self, database: Database) -> Result<(), Value> {
+        if database == Database::FIRST {
+            return Ok(());
+        }
+        self.prepare("SELECT", format!("SELECT {}\n", database.number()).as_bytes())
+    }
+
+    /// Sends a request that must succeed before any of the user's commands is sent.
+    fn prepare(&mut self, what: &str, request: &[u8]) -> Result<(), Value> {
+        let mut replies = Replies::default();
+        let _no_reply = self.transfer(request, 1, &mut replies);
         match replies.complete.pop() {
             Some(reply) if reply["type"] != "error" => Ok(()),
             Some(refusal) => Err(refusal),
-            None => Err(replies::error("TRYAGAIN the login got no reply; nothing was executed")),
+            None => {
+                Err(replies::error(&format!("TRYAGAIN {what} got no reply; nothing was executed")))
+            }
         }
     }
 
