@@ -81,7 +81,7 @@ test('the page follows a cluster whose servers die', async (t) => {
 });
 
 test('a secure cluster shows nothing before a login, and only while it is valid', async (t) => {
-  const cluster = await startCluster({ size: 1, secure: true });
+  const cluster = await startCluster({ secure: true });
   t.after(() => cluster.stop());
   await cluster.send(1, 'ACL SETUSER viewer on >pässword +info');
   await cluster.send(1, 'ACL SETUSER shop on >secret +get');
@@ -94,7 +94,7 @@ test('a secure cluster shows nothing before a login, and only while it is valid'
     await page.keyboard.press('Enter');
   };
   const refusal = (hasText) => page.locator('[data-gate] [role="alert"]', { hasText }).waitFor();
-  const verdict = page.locator('[data-verdict]', { hasText: 'n1 leads term' });
+  const verdict = page.locator('[data-verdict]', { hasText: /^n\d leads term/ });
 
   await logIn('default', 'wrong');
   await refusal('password is wrong');
@@ -104,7 +104,8 @@ test('a secure cluster shows nothing before a login, and only while it is valid'
 
   await logIn('default', cluster.password);
   await verdict.waitFor();
-  await Promise.all([page.waitForEvent('load'), page.getByText('Log out').click()]);
+  await page.getByText('Log out').click();
+  assert.equal(await page.locator('.ring-server').count(), 0);
   await cluster.send(1, 'MSET secret 1 shop:1 2');
   await logIn('viewer', 'pässword');
   await verdict.waitFor();
@@ -118,4 +119,30 @@ test('a secure cluster shows nothing before a login, and only while it is valid'
   await cluster.send(1, 'ACL DELUSER viewer');
   await refusal('does not exist');
   assert.equal(await page.locator('.ring-server:visible').count(), 0);
+
+  await t.test('nothing of a user whose password has changed is left for the next', async () => {
+    await cluster.send(1, 'ACL SETUSER boss on >first ~* +@all');
+    await cluster.send(1, 'ACL SETUSER intern on >second +status');
+    await cluster.send(1, 'SET salary 98765');
+    await logIn('boss', 'first');
+    const input = page.getByRole('textbox', { name: 'Command' });
+    await input.fill('GET salary');
+    await input.press('Enter');
+    await page.locator('.console-replies', { hasText: '98765' }).waitFor();
+    await page.getByRole('row', { name: 'salary 98765 98765 98765' }).waitFor();
+    const dead = (await cluster.leader()) === 3 ? 2 : 3;
+    cluster.kill(dead);
+    await server(page, dead, 'unreachable').waitFor();
+    await cluster.send(1, 'ACL SETUSER boss resetpass >third');
+    await refusal('password is wrong');
+    assert.doesNotMatch(await page.content(), /salary|boss/);
+    assert.equal(await page.getByLabel('User').inputValue(), 'default');
+
+    await logIn('intern', 'second');
+    await verdict.waitFor();
+    await page.getByText('Keys are shown only if you may run SCAN and GET.').waitFor();
+    await input.press('ArrowUp');
+    assert.equal(await input.inputValue(), '');
+    assert.doesNotMatch(await page.content(), /salary|boss/);
+  });
 });

@@ -20,24 +20,24 @@ const FRAME_MS_MIN = 28;
 const REDUCED_MOTION = matchMedia('(prefers-reduced-motion: reduce)');
 
 const gate = createGate();
-const shell = new Shell(gate.element);
-const model = new ClusterModel();
-const charts = createCharts(shell.views.metrics);
+const shell = new Shell(gate.element, () => logOut(null));
 const lessons = createLessons(shell.views.lessons);
-const poller = createPoller(poll, () => (isAdmitted ? INTERVALS_MS[tab] : null));
+const poller = createPoller(poll, () => (live ? INTERVALS_MS[tab] : null));
 
 let { tab } = parseHash(location.hash);
-let isAdmitted = false;
 let animation = 0;
 let drawnAt = 0;
-/** It exists from the first login on.
- * @type {{connection: Connection, view: ReturnType<typeof createClusterView>} | null} */
+/** The server that has sent this page. @type {number | undefined} */
+let homeId;
+/** All that the page has of the present user. @type {ReturnType<typeof createLive> | null} */
 let live = null;
 
 addEventListener('hashchange', navigate);
+// The browser may keep a page for its Back button.
+addEventListener('pagehide', () => live?.connection.credentials && logOut(null));
 gate.explain('Connecting…', '');
 navigate();
-void admit(null);
+void admit('', null);
 
 /** @returns {void} */
 function navigate() {
@@ -50,65 +50,95 @@ function navigate() {
 
 /** @returns {void} */
 function showTab() {
-  shell.show(tab, isAdmitted);
+  shell.show(tab, live !== null);
   poller.wake();
   drawnAt = -Infinity;
   draw();
 }
 
 /**
+ * @param {string} serverUrl
  * @param {string | null} reason Why an earlier login has ended.
  * @returns {Promise<void>}
  */
-async function admit(reason) {
-  const { home, user, credentials } = await logIn(live?.connection.relayUrl ?? '', gate, reason);
-  if (!live) {
-    const connection = new Connection(location.href, home, {
-      request,
-      now: Date.now,
-      onReport: (report, isDirect, sentAt) =>
-        model.ingest(report, { isDirect, sentAt, now: Date.now() }),
-    });
-    const view = createClusterView(shell.views.cluster, model, connection, poller.wake);
-    live = { connection, view };
-  }
+async function admit(serverUrl, reason) {
+  const { home, user, credentials } = await logIn(serverUrl, gate, reason);
+  homeId ??= home.server;
+  live = createLive({ ...home, server: homeId });
   live.connection.credentials = credentials;
   shell.showUser(credentials && user);
-  isAdmitted = true;
   showTab();
+}
+
+/**
+ * Each login gets its own, so that even a late reply to one user cannot reach the next.
+ * @param {import('./protocol.js').Session} home
+ */
+function createLive(home) {
+  const model = new ClusterModel();
+  const connection = new Connection(location.href, home, {
+    request,
+    now: Date.now,
+    onReport: (report, isDirect, sentAt) =>
+      model.ingest(report, { isDirect, sentAt, now: Date.now() }),
+  });
+  const view = createClusterView(shell.views.cluster, model, connection, poller.wake);
+  return { model, connection, view, charts: createCharts(shell.views.metrics) };
+}
+
+/**
+ * A reload would forget the user too, but it needs the page's own server, which may be down.
+ * @param {string | null} reason
+ * @returns {void}
+ */
+function logOut(reason) {
+  if (!live) return;
+  const { relayUrl } = live.connection;
+  live = null;
+  for (const view of [shell.views.cluster, shell.views.metrics]) view.replaceChildren();
+  showStatus(new ClusterModel());
+  shell.showUser(null);
+  gate.reset();
+  showTab();
+  void admit(relayUrl, reason);
 }
 
 /** @returns {Promise<void>} */
 async function poll() {
   if (!live) return;
+  const { connection, model, charts } = live;
   try {
-    await live.connection.poll(tab === 'metrics');
+    await connection.poll(tab === 'metrics');
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    isAdmitted = false;
-    shell.showUser(null);
-    gate.explain('Connecting…', '');
-    showTab();
-    void admit(live.connection.credentials ? error.message : null);
+    if (connection === live?.connection) logOut(connection.credentials ? error.message : null);
     return;
   }
-  if (live.connection.problem) model.lose(Date.now());
+  if (connection.problem) model.lose(Date.now());
   if (tab === 'metrics') charts.render(model.servers, Date.now());
+}
+
+/**
+ * Fills the top bar.
+ * @param {ClusterModel} model
+ */
+function showStatus(model) {
+  const frame = model.frame(Date.now());
+  const verdict = judge(frame);
+  shell.showVerdict(model.name, verdict);
+  shell.problems.render(frame, model);
+  return { frame, leader: verdict.leader };
 }
 
 /** @returns {void} */
 function draw() {
   cancelAnimationFrame(animation);
-  if (!live || !isAdmitted || tab === 'lessons') return;
+  if (!live || tab === 'lessons') return;
   animation = requestAnimationFrame(draw);
   const isAnimated = tab === 'cluster' && !REDUCED_MOTION.matches;
   if (performance.now() - drawnAt < (isAnimated ? FRAME_MS_MIN : POLL_MS)) return;
   drawnAt = performance.now();
-  const now = Date.now();
-  const frame = model.frame(now);
-  const verdict = judge(frame);
-  shell.showVerdict(model.name, verdict);
-  shell.problems.render(frame, model);
-  shell.showConnection(live.connection, now - model.updatedAt);
-  if (tab === 'cluster') live.view.render(frame, verdict.leader);
+  const { frame, leader } = showStatus(live.model);
+  shell.showConnection(live.connection, Date.now() - live.model.updatedAt);
+  if (tab === 'cluster') live.view.render(frame, leader);
 }

@@ -8,6 +8,7 @@ import { html, setAttributes, setText } from '../../shared/dom.js';
  * @typedef {object} Gate
  * @property {HTMLElement} element
  * @property {(title: string, text: string) => void} explain
+ * @property {() => void} reset Forgets the user's name.
  * @property {(error: string | null) => Promise<Credentials>} askForLogin
  */
 
@@ -47,6 +48,10 @@ export function createGate() {
   return {
     element: html('section', { class: 'card gate', 'data-gate': true }, heading, explanation, form),
     explain,
+    reset() {
+      form.reset();
+      explain('Connecting…', '');
+    },
     askForLogin(error) {
       explain('Log in', 'This cluster needs a user who may run STATUS or INFO.');
       setText(alert, error ? sentence(error) : '');

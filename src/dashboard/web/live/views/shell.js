@@ -31,11 +31,13 @@ export class Shell {
     this.#problem, this.#age, this.#pages);
   #gate;
 
-  /** @param {HTMLElement} gate */
-  constructor(gate) {
+  /**
+   * @param {HTMLElement} gate
+   * @param {() => void} onLogOut
+   */
+  constructor(gate, onLogOut) {
     this.#gate = gate;
-    // A reload forgets the password, and all that was shown with it.
-    this.#logout.addEventListener('click', () => location.reload());
+    this.#logout.addEventListener('click', onLogOut);
     document.getElementById('loading')?.remove();
     document.body.append(
       html('header', { class: 'top-bar' },
@@ -70,7 +72,7 @@ export class Shell {
    * @returns {void}
    */
   showUser(user) {
-    setAttributes(this.#logout, { hidden: user === null, title: `Logged in as ${user}` });
+    setAttributes(this.#logout, { hidden: user === null, title: user && `Logged in as ${user}` });
     setText(this.#logout, 'Log out');
   }
 
