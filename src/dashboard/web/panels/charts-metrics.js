@@ -39,15 +39,17 @@ const BYTES = {
 };
 
 const RATE_NOTE = 'per second, by the server that the client uses';
+const WRITES_NOTE = 'and all scripts and transactions, per second';
+const LAG_NOTE = 'entries that the slowest peer surely lacks';
 
 /** @type {Metric[]} */
 export const METRICS = [
-  { ...count('writes_per_s', 'Writes', RATE_NOTE), hasTotal: true },
+  { ...count('writes_per_s', 'Writes', WRITES_NOTE), hasTotal: true },
   { ...count('reads_per_s', 'Reads', RATE_NOTE), hasTotal: true },
   latency('request', 'Request latency', 'No reads or writes'),
   latency('commit', 'Commit latency', 'No commits'),
   latency('fsync', 'Fsync latency', 'No writes to a disk'),
-  { ...count('replication_lag', 'Replication lag', 'entries, slowest peer'), empty: 'No leader' },
+  { ...count('replication_lag', 'Replication lag', LAG_NOTE), empty: 'No leader' },
   count('apply_lag', 'Apply lag', 'entries'),
   { ...size('store_bytes', 'Store memory'), limit: (sample) => sample.store_limit_bytes },
   size('process_bytes', 'Process memory'),

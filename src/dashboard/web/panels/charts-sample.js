@@ -12,7 +12,7 @@
  * @property {number | null} commit_p99_us
  * @property {number | null} fsync_p50_us
  * @property {number | null} fsync_p99_us
- * @property {number | null} replication_lag On a leader, the entries its slowest follower lacks.
+ * @property {number | null} replication_lag The entries a leader's slowest follower surely lacks.
  * @property {number | null} apply_lag Entries that are committed but not applied.
  * @property {number | null} store_bytes
  * @property {number | null} store_limit_bytes

@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use super::{Close, Connection, DriverAction, Submission};
-use crate::kv::reply::Reply;
 use crate::kv::request::{Cost, Proposal};
 use crate::node::client::reply_queue::{Merged, PendingReply};
 use crate::protocol::session::{Incoming, Step};
@@ -166,9 +165,8 @@ impl Connection {
     /// Counts a request, and prepares its place in the reply queue.
     pub(super) fn begin_request(&mut self, incoming: &Incoming) -> PendingReply {
         self.requests_parsed += 1;
-        let is_rejected = matches!(incoming.step, Step::Reply(Reply::Error(_)));
         PendingReply {
-            arrival: Some(self.replies.meter.begin(incoming.command, is_rejected)),
+            arrival: Some(self.replies.meter.begin(incoming.command, &incoming.step)),
             returns_values: incoming.profile.returns_values,
             is_lookup: incoming.profile.is_lookup,
             ..PendingReply::new(incoming.protocol, incoming.bytes, None)

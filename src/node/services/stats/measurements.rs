@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::disk_space::SpaceReport;
+use super::percentiles::Percentiles;
 use crate::node::logging::histogram::Histogram;
 use crate::raft::Raft;
 use crate::raft::event::Event;
@@ -25,6 +26,9 @@ pub struct Measurements {
     pub fsync: Histogram,
     /// On a leader, from appending a batch of entries to committing it.
     pub commit: Histogram,
+    /// The same two, for the charts.
+    pub recent_fsync: Percentiles,
+    pub recent_commit: Percentiles,
     pub snapshot: Histogram,
     /// The execution of a batch that has more than short commands.
     pub complex_batch: Histogram,
@@ -63,6 +67,7 @@ impl Measurements {
     /// Records a write to the journal, with its sync.
     pub fn record_fsync(&self, start: Instant, end: Instant) {
         self.fsync.record(end - start, 1);
+        self.recent_fsync.record(end - start, 1);
         self.latest.record(Timed::Fsync, start, end);
     }
 
@@ -172,6 +177,7 @@ impl CommitTimer {
         }
         while let Some((_, at)) = self.batches.pop_front_if(|it| it.0 <= raft.commit_index()) {
             measurements.commit.record(now.saturating_duration_since(at), 1);
+            measurements.recent_commit.record(now.saturating_duration_since(at), 1);
             measurements.latest.record(Timed::Commit, at, now);
         }
         self.is_running = !self.batches.is_empty() || !self.awaited.is_empty();

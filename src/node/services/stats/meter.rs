@@ -16,6 +16,8 @@ use crate::kv::bytes::Bytes;
 use crate::kv::commands::Secrets;
 use crate::kv::reply::{Error, Reply};
 use crate::protocol::commands::CommandId;
+use crate::protocol::session::Step;
+use crate::protocol::types::request::ClientRequest;
 
 /// Every finished request searches the groups, so there must be few.
 const GROUPS_MAX: usize = 4;
@@ -35,8 +37,17 @@ pub struct Arrival {
     /// `None` if the request names no command of the table.
     pub command: Option<CommandId>,
     pub at: Instant,
+    access: Option<Access>,
     /// The length of its record in the [`ArgumentQueue`]; 0 if it cannot enter the slow log.
     record_bytes: u16,
+}
+
+/// How a request reaches the store. A command that is only queued does not, and its EXEC does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    Read,
+    /// Through the log, as every script and transaction does.
+    Write,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,9 +93,11 @@ pub struct RequestMeter {
     slow: Vec<(Duration, Vec<Bytes>)>,
 }
 
+type GroupKey = (Option<CommandId>, Instant, RequestOutcome, Option<Access>);
+
 /// Finished requests that are alike.
 struct Group {
-    key: (Option<CommandId>, Instant, RequestOutcome),
+    key: GroupKey,
     latency: Duration,
     count: u64,
 }
@@ -131,20 +144,28 @@ impl RequestMeter {
     ///
     /// An invalid or forbidden request is never logged: it was not executed, and any of its words
     /// may be a misplaced password. Of AUTH, all words are hidden anyway.
-    pub fn begin(&mut self, command: Option<CommandId>, is_rejected: bool) -> Arrival {
+    pub fn begin(&mut self, command: Option<CommandId>, step: &Step) -> Arrival {
+        let is_rejected = matches!(step, Step::Reply(Reply::Error(_)));
+        let access = match step {
+            Step::Execute(ClientRequest::Read(_) | ClientRequest::StaleRead(_)) => {
+                Some(Access::Read)
+            }
+            Step::Execute(ClientRequest::Write(_)) => Some(Access::Write),
+            _ => None,
+        };
         let mut bytes = take(&mut self.newest_bytes);
         if is_rejected && command.is_none_or(|command| command.spec().secrets != Secrets::All) {
             self.arguments.pop_back(take(&mut bytes));
         }
         let record_bytes = u16::try_from(bytes).expect("a record is a few KiB at most");
-        *self.last.insert(Arrival { command, at: self.now, record_bytes })
+        *self.last.insert(Arrival { command, at: self.now, access, record_bytes })
     }
 
     /// The reply to a request can be sent, or never will be. Called once for each request, in their
     /// order.
     pub fn finish(&mut self, arrival: Arrival, outcome: RequestOutcome) {
         self.has_news = true;
-        let mut latency = self.add_to_group((arrival.command, arrival.at, outcome));
+        let mut latency = self.add_to_group((arrival.command, arrival.at, outcome, arrival.access));
         let record = self.arguments.pop_front(arrival.record_bytes.into());
         let threshold_us = u64::try_from(self.stats.slow_log.threshold_us.load(Relaxed));
         let Ok(threshold) = threshold_us.map(Duration::from_micros) else { return };
@@ -164,7 +185,7 @@ impl RequestMeter {
     }
 
     /// Returns the latency of the group's requests.
-    fn add_to_group(&mut self, key: (Option<CommandId>, Instant, RequestOutcome)) -> Duration {
+    fn add_to_group(&mut self, key: GroupKey) -> Duration {
         if let Some(group) = self.groups.iter_mut().find(|group| group.key == key) {
             group.count += 1;
             return group.latency;
@@ -213,12 +234,19 @@ impl RequestMeter {
     }
 
     fn publish_groups(&mut self) {
-        for &Group { key: (command, _, outcome), latency, count } in &self.groups {
+        for &Group { key: (command, _, outcome, access), latency, count } in &self.groups {
             let counters = self.stats.requests.counters(command);
             counters.outcomes[outcome as usize].fetch_add(count, Relaxed);
             counters.latency.record(latency, count);
             if outcome == RequestOutcome::Ok {
                 counters.latest_us.store(latency.as_micros() as u64, Relaxed);
+            }
+            let Some(access) = access else { continue };
+            if outcome == RequestOutcome::Ok {
+                self.stats.executed[access as usize].fetch_add(count, Relaxed);
+            }
+            if !command.is_some_and(CommandId::waits) {
+                self.stats.recent_latency.record(latency, count);
             }
         }
         self.groups.clear();

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`meter`], [`requests`], `rates`, [`slow_log`] | the clients' requests |
 //! | [`measurements`], [`process`] | the server's own work, and its process |
+//! | `percentiles` | the latencies in the dashboard's charts |
 //! | [`slowness`] | what makes the server slow |
 //! | [`disk_space`] | the last measurement of the data directory |
 //! | [`scrape`] | the values of the metrics, as each part of the server reports them |
@@ -14,6 +15,7 @@
 pub mod disk_space;
 pub mod measurements;
 pub(crate) mod meter;
+mod percentiles;
 pub mod process;
 mod rates;
 pub(crate) mod requests;
@@ -29,6 +31,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
+use self::percentiles::Percentiles;
 pub use self::rates::Rates;
 use self::requests::RequestStats;
 pub use self::slow_log::SlowLog;
@@ -48,6 +51,10 @@ pub fn start(setup: &Setup) -> Arc<Stats> {
 #[derive(Default)]
 pub struct Stats {
     pub requests: RequestStats,
+    /// The reads and the writes that were executed, by [`Access`](meter::Access).
+    pub executed: [AtomicU64; 2],
+    /// Of reads and writes, except for the commands that may wait on purpose.
+    pub recent_latency: Percentiles,
     pub parsed_requests: AtomicU64,
     /// Bytes of requests, after decryption.
     pub input_bytes: AtomicU64,

@@ -1,5 +1,6 @@
 // Turns reports into frames. This folder has no I/O and reads no clock, so it runs in unit tests.
 
+import { formatDuration } from '../../shared/format.js';
 import { Clocks } from './clocks.js';
 import { Flights } from './flights.js';
 import { POLL_MS, PREDICATES, STALE_MS, ServerRecord, hasReport } from './server.js';
@@ -63,7 +64,7 @@ export class ClusterModel {
       const isBypassed = server.bypassedRelay !== null && now - server.updatedAt < STALE_MS;
       if (isBypassed && entry.condition === 'unreachable') continue;
       const isOvertaken = isDirect && sentAt < server.askedAt && server.condition !== 'unreachable';
-      if (isOvertaken) continue;
+      if (isOvertaken || server.hasNewerThan(entry.report)) continue;
       server.askedAt = sentAt;
       server.bypassedRelay = isDirect ? this.#relay : null;
       this.#update(server, entry, now);
@@ -86,7 +87,8 @@ export class ClusterModel {
    */
   frame(now) {
     const servers = this.servers.map((server) => server.view(now, this.isLost));
-    const links = this.servers.flatMap((server) => this.#cutsAt(server));
+    const links = this.servers.flatMap((server) =>
+      [...this.#cutsAt(server), ...this.#delaysAt(server)]);
     const messages = this.#flights.at(now)
       .filter(({ from, to }) => this.server(from) && this.server(to));
     return { servers, links, messages };
@@ -104,6 +106,20 @@ export class ClusterModel {
     return this.servers
       .filter((other) => report.faults.cut_off.includes(other.id))
       .flatMap((it) => [cut(it.id, id), ...(hasReport(it.condition) ? [] : [cut(id, it.id)])]);
+  }
+
+  /**
+   * @param {ServerRecord} server
+   * @returns {LinkView[]} The links on which messages to it are delayed or dropped.
+   */
+  #delaysAt({ id, condition, report }) {
+    if (!report || !hasReport(condition)) return [];
+    const { delay_ms, drop_percent, cut_off } = report.faults;
+    const parts =
+      [delay_ms && `+${formatDuration(delay_ms)}`, drop_percent && `${drop_percent}% lost`];
+    const note = parts.filter(Boolean).join(', ');
+    const senders = this.servers.filter((it) => it.id !== id && !cut_off.includes(it.id));
+    return note ? senders.map((it) => ({ from: it.id, to: id, is_cut: false, note })) : [];
   }
 
   /**

@@ -68,6 +68,17 @@ export class ServerRecord {
   }
 
   /**
+   * A relay that has not asked for a while still has an old report, and passes it on until the
+   * server answers again. A fresh report is never too old, even if the server's clock steps back.
+   * @param {Report | null} report
+   * @returns {boolean}
+   */
+  hasNewerThan(report) {
+    if (!report || !this.report || report.age_ms < POLL_MS) return false;
+    return report.time_ms - report.age_ms < this.report.time_ms - this.report.age_ms - POLL_MS;
+  }
+
+  /**
    * A server's items can arrive twice: through the relay, and directly.
    * @template {{sequence: number}} Item
    * @param {'event' | 'message'} kind
