@@ -15,7 +15,8 @@
 //! | `snapshot` | the whole state as bytes, and back (§7) |
 //! | `restore_index` | the first index of a cluster that is restored from a backup |
 //! | `search` | whether an entry has a command or names a key, for `log dump` |
-//! | `preview` | the first few keys and values, for the dashboard |
+//! | `preview` | a few keys and values, for the dashboard |
+//! | `shown` | a key or a value as text for a person |
 //! | `records` | every key as plain data, for an export |
 //! | `reads` | reads outside the log, and how slow ones leave the applier |
 //! | `lease_reports` | what a server needs to know about leases and locks |
@@ -83,6 +84,7 @@ pub(crate) mod rights;
 pub mod roster;
 mod scripting;
 pub(crate) mod search;
+pub(crate) mod shown;
 pub mod snapshot;
 mod state_hash;
 pub mod store;

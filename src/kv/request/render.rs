@@ -11,6 +11,7 @@ use super::{
 };
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
+use crate::kv::shown::Shown;
 
 /// Longer keys and values are truncated.
 const SHOWN_BYTES_MAX: usize = 32;
@@ -19,7 +20,7 @@ const SHOWN_BYTES_MAX: usize = 32;
 /// the text cannot always be parsed back.
 impl fmt::Display for Proposal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = Shown::for_formatter(formatter);
+        let shown = shown_for(formatter);
         match self {
             Proposal::Single(statement) => statement.fmt(formatter),
             Proposal::Transaction { watches, statements } => {
@@ -65,7 +66,7 @@ impl fmt::Display for Statement {
 /// An EVAL shows the digest in place of a text that is not in the entry.
 impl fmt::Display for ScriptAction {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = Shown::for_formatter(formatter);
+        let shown = shown_for(formatter);
         match self {
             ScriptAction::Run(call) => {
                 write!(formatter, "{} ", call.name())?;
@@ -107,7 +108,7 @@ fn show_database(formatter: &mut fmt::Formatter<'_>, database: Database) -> fmt:
 
 impl fmt::Display for Command {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = Shown::for_formatter(formatter);
+        let shown = shown_for(formatter);
         match self {
             Command::Set { key, value, condition, expiry, answer } => {
                 write!(formatter, "SET {} {}", shown(key), shown(value))?;
@@ -187,7 +188,7 @@ impl fmt::Display for Expiry {
 
 impl fmt::Display for Query {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = Shown::for_formatter(formatter);
+        let shown = shown_for(formatter);
         match self {
             Query::Get { key } => write!(formatter, "GET {}", shown(key)),
             Query::GetVersioned { key } => write!(formatter, "GETV {}", shown(key)),
@@ -245,7 +246,7 @@ fn show<'a>(
     items: impl IntoIterator<Item = &'a Bytes>,
 ) -> fmt::Result {
     formatter.write_str(start)?;
-    let (shown, items_max) = (Shown::for_formatter(formatter), limit(formatter, SHOWN_ITEMS_MAX));
+    let (shown, items_max) = (shown_for(formatter), limit(formatter, SHOWN_ITEMS_MAX));
     let mut hidden = 0_usize;
     for (position, item) in items.into_iter().enumerate() {
         if position < items_max {
@@ -257,41 +258,15 @@ fn show<'a>(
     if hidden > 0 { write!(formatter, " …(+{hidden})") } else { Ok(()) }
 }
 
-/// Displays a key or value escaped and truncated.
-struct Shown<'a> {
-    bytes: &'a [u8],
-    bytes_max: usize,
-}
-
-impl Shown<'_> {
-    /// `write!` does not pass the alternate form on to its arguments, so the result carries it.
-    fn for_formatter(formatter: &fmt::Formatter<'_>) -> impl Fn(&[u8]) -> Shown<'_> + use<> {
-        let bytes_max = limit(formatter, SHOWN_BYTES_MAX);
-        move |bytes| Shown { bytes, bytes_max }
-    }
+/// `write!` does not pass the alternate form on to its arguments, so the result carries it.
+fn shown_for(formatter: &fmt::Formatter<'_>) -> impl Fn(&[u8]) -> Shown<'_> + use<> {
+    let bytes_max = limit(formatter, SHOWN_BYTES_MAX);
+    move |bytes| Shown::new(bytes, bytes_max)
 }
 
 /// `short`, or no limit in the alternate form.
 fn limit(formatter: &fmt::Formatter<'_>, short: usize) -> usize {
     if formatter.alternate() { usize::MAX } else { short }
-}
-
-impl fmt::Display for Shown<'_> {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = &self.bytes[..self.bytes.len().min(self.bytes_max)];
-        let is_plain = |byte: &u8| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\'' | b'\\');
-        // Match the inline syntax, in which an apostrophe inside double quotes is not escaped.
-        let escaped = shown.escape_ascii().to_string().replace("\\'", "'");
-        if !shown.is_empty() && shown.iter().all(is_plain) {
-            write!(formatter, "{escaped}")?;
-        } else {
-            write!(formatter, "\"{escaped}\"")?;
-        }
-        if shown.len() < self.bytes.len() {
-            write!(formatter, "…({} bytes)", self.bytes.len())?;
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -104,6 +104,11 @@ impl Rights {
         self.permissions.keys.allows(key, KeyAccess::Read)
     }
 
+    /// Every key that they allow reading starts with exactly one of these. They are sorted.
+    pub(crate) fn readable_prefixes(&self) -> Vec<&[u8]> {
+        self.permissions.keys.readable_prefixes()
+    }
+
     /// Whether they allow reading every key.
     pub(crate) fn may_read_all_keys(&self) -> bool {
         self.permissions.keys.allows_all(KeyAccess::Read)

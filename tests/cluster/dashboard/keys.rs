@@ -22,8 +22,12 @@ fn run(cluster: &Cluster, id: usize, commands: &[&str]) {
 
 /// The stores of all servers, from an answer in which each server has a report.
 fn stores(api: &Api) -> Vec<Value> {
+    stores_at(api, "/api/cluster")
+}
+
+fn stores_at(api: &Api, path: &str) -> Vec<Value> {
     wait_for("a report of each server", LEADER_TIMEOUT, || {
-        let answer = api.get("/api/cluster");
+        let answer = api.get(path);
         let reports = answer["servers"].as_array()?.iter().map(|it| it["report"].as_object());
         reports.map(|report| Some(report?["store"].clone())).collect()
     })
@@ -55,8 +59,9 @@ fn each_server_shows_its_own_first_keys_within_the_limits() {
     let (api, long) = (cluster.api(1), "x".repeat(64));
     let set_long = format!("SET {long}y {}", "x".repeat(60_000));
     run(&cluster, 2, &["SET b <größe>", "RPUSH a 1 2", r#"SET "c\xff" "\xfe""#, &set_long]);
-    let cut = format!("{long}…={long}…");
-    let before = ["a:list", "b=<größe>", r"c\xff=\xfe", &cut];
+    let checksum = crc32fast::hash(format!("{long}y").as_bytes());
+    let cut = format!("{long}…(65 bytes) #{checksum:08x}={long}…(60000 bytes)");
+    let before = ["a:list", "b=<größe>", r#""c\xff"="\xfe""#, &cut];
     let store = until_shown(&api, &[Some(&before[..]); 3]);
     assert!(store["is_complete"] == true && store["is_filtered"] == false, "{store}");
     let remote = api.with("X-Forwarded-For", "192.0.2.1");
@@ -85,7 +90,8 @@ fn a_user_sees_only_what_scan_and_get_would_show_it() {
     let long = format!("SET {} 3", "z".repeat(65));
     let user = "ACL SETUSER shop on nopass +status";
     run(&cluster, 1, &["SET secret 1", "SET shop:1 2", &long, user]);
-    let cut = format!("{}…=3", "z".repeat(64));
+    let checksum = crc32fast::hash(&[b'z'; 65]);
+    let cut = format!("{}…(65 bytes) #{checksum:08x}=3", "z".repeat(64));
     let (all, own) = (["secret=1", "shop:1=2", &cut], ["shop:1=2"]);
     let shop = cluster.api(1).with_access(cluster.access(1).as_user("shop", "any"));
     let cases: [(&str, Option<&[&str]>); 7] = [
@@ -106,6 +112,28 @@ fn a_user_sees_only_what_scan_and_get_would_show_it() {
         let store = until_shown(&shop, &[expected; 2]);
         assert!(expected.is_none() || store["is_filtered"] != is_unrestricted, "{rules}: {store}");
     }
+
+    // Other keys do not hide the user's own, and a filter does not reach beyond them.
+    let others = Vec::from_iter((0..600).map(|number| format!("other{number} 1"))).join(" ");
+    run(&cluster, 1, &[&format!("MSET {others} shop:2 4"), "ACL SETUSER shop resetkeys ~shop:*"]);
+    until_shown(&shop, &[Some(&["shop:1=2", "shop:2=4"][..]); 2]);
+    let (admin, none) = (cluster.api(1), Vec::<&str>::new());
+    let viewers = [
+        (&shop, "se", none),
+        (&admin, "se", vec!["secret=1"]),
+        (&shop, "shop:2", vec!["shop:2=4"]),
+    ];
+    wait_for("each viewer's own keys, all at once", LEADER_TIMEOUT, || {
+        let mut is_complete = true;
+        for (api, prefix, expected) in &viewers {
+            let hex = String::from_iter(prefix.bytes().map(|byte| format!("{byte:02x}")));
+            for shown in stores_at(api, &format!("/api/cluster?prefix={hex}")).iter().map(pairs) {
+                assert!(shown.as_ref().is_none_or(|it| it == expected), "{prefix}: {shown:?}");
+                is_complete &= shown.is_some();
+            }
+        }
+        is_complete.then_some(())
+    });
 }
 
 #[test]

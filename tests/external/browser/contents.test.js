@@ -78,6 +78,62 @@ test('a server that is cut off keeps its old value, and values stay text', async
   assert.deepEqual(browser.errors, []);
 });
 
+const filter = (text) => page.getByRole('searchbox', { name: 'Start of the keys' }).fill(text);
+
+test('a filter finds keys among thousands, and bytes look the same everywhere', async () => {
+  const many = Array.from({ length: 3000 }, (_, number) => `b${number} 1`);
+  await write(`MSET ${many.join(' ')}`);
+  await filter('b2999');
+  await hasRow('b2999', '1', '1', '1');
+  await filter('z');
+  await page.getByText('No such key.').waitFor();
+  const input = page.getByRole('textbox', { name: 'Command' });
+  const values =
+    ['Zürich', 'हिन्दी', '"\\x00*"', '"\\xff"', '"\\\\xff\\x00"', '"a\\xe2\\x80\\x8b"'];
+  for (const text of values) {
+    const key = text.replace(/^"?/, '$&z');
+    await write(`SET ${key} ${text}`);
+    await hasRow(key, text, text, text);
+    await waitFor(`${text} in the log`, async () => {
+      const texts = await page.$$eval('[data-log="1"] [data-text]', (all) =>
+        all.map((cell) => cell.dataset.text));
+      return texts.includes(`SET ${key} ${text}`);
+    });
+    await input.fill(`GET ${key}`);
+    await input.press('Enter');
+    const reply = page.locator('.console-row:last-child:not([aria-busy]) .console-replies');
+    assert.equal(await reply.textContent(), text);
+  }
+  await write(`SET zlong a${'😀'.repeat(40)}`);
+  await page.getByRole('cell', { name: `a${'😀'.repeat(15)}…(161 bytes)` }).nth(2).waitFor();
+});
+
+test('copies are compared in full, and similar keys can be told apart beside a panel', async () => {
+  const [long, key] = ['x'.repeat(70), (name) => `session:${'0'.repeat(60)}:${name}`];
+  const change = (last) => write([
+    'MULTI', `SET ${key('text')} ${long}${last}`, `DEL ${key('list')}`,
+    `RPUSH ${key('list')} ${last}`, `HSET ${key('hash')} field ${last}`, 'EXEC'].join('\n'));
+  await change(1);
+  await write(`MULTI\nSADD ${key('same')} 1\nEXEC`);
+  await filter('session');
+  await page.getByRole('cell', { name: '(set)' }).nth(2).waitFor();
+  const isolated = ((await cluster.leader()) % 3) + 1;
+  await cluster.send(leader, `FAULT ISOLATE ${isolated}`);
+  await change(2);
+  const count = (selector) => page.locator(`.keys ${selector}`).count();
+  await waitFor('three marks, all at the isolated server', async () =>
+    `${[await count('[data-differs]'), await count('[data-behind]'),
+      await count(`td:nth-of-type(${isolated})[data-behind]`)]}` === '3,3,3');
+
+  await page.locator('[data-server="1"][data-condition]').click();
+  const names = await page.$$eval('.keys tbody th', (all) =>
+    all.filter((it) => it.scrollWidth <= it.clientWidth).map((it) => it.textContent));
+  assert.equal(new Set(names).size, 4, `${names}`);
+  await page.keyboard.press('Escape');
+  await cluster.send(leader, 'FAULT HEAL');
+  await waitFor('equal copies', async () => (await count('[data-differs]')) === 0);
+});
+
 test('clock entries are folded, so the last write stays in view even on a phone', async () => {
   await page.setViewportSize({ width: 390, height: 844 });
   await write('SET lock me EX 600');

@@ -147,9 +147,8 @@ test('copies differ only where the servers say so', () => {
     .map(({ key, cells, differs }) => [key, ...cells.map((it) => it.value ?? it), differs]);
   assert.deepEqual(rows(store(true, ['b', '1']), store(false, ['a', '1']), null),
     [['a', 'absent', '1', 'unknown', true], ['b', '1', 'unknown', 'unknown', false]]);
-  const twins = (value) => store(true, ['cut…', '1'], ['cut…', value]);
-  assert.deepEqual(rows(twins('2'), twins('3')),
-    [['cut…', '1', '1', false], ['cut…', '2', '3', true]]);
+  assert.deepEqual(rows(store(false, ['a', '1'], ['b', '1']), store(false, ['b', '1'])),
+    [['a', '1', 'absent', true], ['b', '1', '1', false]]);
 });
 
 test('commits do not drown an election', () => {

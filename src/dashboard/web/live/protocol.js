@@ -18,7 +18,7 @@
  */
 
 /**
- * `GET /api/cluster?after=CURSOR[&history=1][&local=1]`.
+ * `GET /api/cluster?after=CURSOR[&history=1][&local=1][&prefix=HEX]`.
  * @typedef {object} ClusterReport
  * @property {string} cluster The cluster's name.
  * @property {number} server The id of the server that answers.

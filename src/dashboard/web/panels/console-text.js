@@ -3,7 +3,7 @@
 import { formatBytes, formatCount } from '../shared/format.js';
 
 /**
- * A reply of `POST /api/command`. Binary values arrive quoted and escaped, as netcat shows them.
+ * A reply of `POST /api/command`. Binary values arrive quoted and escaped, as in the logs.
  * @typedef {object} Reply
  * @property {'text' | 'integer' | 'nil' | 'error' | 'array'} type
  * @property {string} [text] That of an error starts with its code.

@@ -15,6 +15,7 @@ import { createTooltip } from './tooltip.js';
  * @property {(id: number, element: Element) => void} [onServer]
  * @property {(a: number, b: number) => void} [onLink] `a` is the smaller id.
  * @property {(key: string) => void} [onEvent]
+ * @property {(prefix: string) => void} [onKeyFilter] Asks for the keys with this `prefix`, in hex.
  * @property {boolean} [isReplay] Frames are exact instants, and come in any order.
  */
 
@@ -36,7 +37,7 @@ import { createTooltip } from './tooltip.js';
 export function createBoard(container, handlers = {}) {
   const cluster = createCluster(handlers.onServer, handlers.onLink);
   const logs = createLogs(handlers.isReplay ?? false);
-  const keys = createKeys();
+  const keys = createKeys(handlers.onKeyFilter);
   const timeline = createTimeline(handlers.onEvent);
   const announcer = html('p', { class: 'visually-hidden', 'aria-live': 'polite' });
   const board = html('div', { class: 'board' },

@@ -5,25 +5,46 @@ import { formatCount } from '../shared/format.js';
 
 /** @import {KeyView, ServerView, StoreView} from '../shared/types.js' */
 
-/** @returns {{element: HTMLElement, render(servers: ServerView[]): void}} */
-export function createKeys() {
+/** `REPORT_PREFIX_BYTES_MAX` in `store.rs`. */
+const PREFIX_BYTES_MAX = 128;
+
+/**
+ * @param {(prefix: string) => void} [onFilter] Without it, the card has no filter.
+ * @returns {{element: HTMLElement, render(servers: ServerView[]): void}}
+ */
+export function createKeys(onFilter) {
   const remark = html('span', { class: 'keys-remark' });
+  const filter = html('input', {
+    type: 'search', 'aria-label': 'Start of the keys', placeholder: 'Key starts with…',
+    spellcheck: 'false', autocomplete: 'off', autocapitalize: 'off',
+  });
   const [head, body] = [html('thead'), html('tbody')];
   const note = html('p', { class: 'keys-note' });
   const look = { class: 'keys', role: 'group', 'aria-label': 'Keys', tabindex: 0 };
   const element = html('section', { class: 'card board-keys', 'aria-label': 'Keys and values' },
     html('header', {}, html('h2', {}, 'Keys and values'), remark),
-    html('div', look, html('table', {}, head, body)), note);
+    html('div', look, html('table', {}, head, body)),
+    html('footer', {}, note, onFilter && filter));
   /** @type {unknown[]} */
   let drawn = [];
-  let drawnRows = '';
+  let [drawnRows, prefix] = ['', ''];
+  filter.addEventListener('input', () => {
+    const bytes = new TextEncoder().encode(filter.value).slice(0, PREFIX_BYTES_MAX);
+    prefix = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+    onFilter?.(prefix);
+  });
 
-  /** @type {(servers: ServerView[]) => void} */
-  function render(servers) {
-    setAttributes(element, { hidden: servers.every(({ store }) => store === undefined) });
-    const inputs = servers.flatMap(({ id, condition, store }) => [id, condition, store]);
+  /** @type {(all: ServerView[]) => void} */
+  function render(all) {
+    setAttributes(element, { hidden: all.every(({ store }) => store === undefined) });
+    const inputs = all.flatMap(({ id, condition, store }) => [id, condition, store]);
     if (inputs.length === drawn.length && inputs.every((it, i) => it === drawn[i])) return;
     drawn = inputs;
+    // A view for an earlier filter says nothing about these keys. It stays until a new one comes.
+    const isOutdated = (/** @type {ServerView} */ { store }) =>
+      Boolean(store) && (store?.prefix ?? '') !== prefix;
+    const servers = all.map((it) => (isOutdated(it) ? { ...it, store: null } : it));
+    if (all.some(isOutdated) && !servers.some(({ store }) => store)) return;
     head.replaceChildren(html('tr', {}, html('th', {}, 'key'), ...servers.map(heading)));
     const rows = rowsOf(servers.map(({ store }) => store));
     // Redrawing the same rows would end a selection of their text.
@@ -49,16 +70,19 @@ export function createKeys() {
 export function rowsOf(stores) {
   /** @type {Map<string, Row>} */
   const rows = new Map();
-  stores.forEach((store, column) => store?.keys.forEach((view, position) => {
-    // Long keys can be cut to the same text.
-    const twins = store.keys.slice(0, position).filter((it) => it.key === view.key).length;
-    const name = `${twins} ${view.key}`;
-    const cells = stores.map((it) => (it?.is_complete ? 'absent' : 'unknown'));
-    /** @type {Row} */
-    const row = rows.get(name) ?? { key: view.key, cells, differs: false };
-    row.cells[column] = view;
-    rows.set(name, row);
-  }));
+  for (const store of stores) {
+    store?.keys.forEach(({ key }, position) => {
+      const row = rows.get(key) ?? { key, cells: stores.map(() => 'unknown'), differs: false };
+      const later = new Set(store.keys.slice(position + 1).map((it) => it.key));
+      stores.forEach((other, column) => {
+        // A view that goes on to a later key would have had this one.
+        const isCovered = other?.is_complete || other?.keys.some((it) => later.has(it.key));
+        const view = other?.keys.find((it) => it.key === key);
+        row.cells[column] = view ?? (isCovered ? 'absent' : row.cells[column]);
+      });
+      rows.set(key, row);
+    });
+  }
   for (const row of rows.values()) {
     const known = row.cells.filter((cell) => cell !== 'unknown');
     row.differs = new Set(known.map((cell) => JSON.stringify(cell))).size > 1;
@@ -82,11 +106,18 @@ function heading({ id, condition, store }) {
  * @returns {HTMLElement}
  */
 function drawRow({ key, cells, differs }, servers) {
+  const indexes = servers.map(({ store }, column) =>
+    (store && cells[column] !== 'unknown' ? store.applied_index : -1));
+  const newest = JSON.stringify(cells[indexes.indexOf(Math.max(...indexes))]);
   const values = cells.map((cell, column) => {
     const [text, tip] = describeCell(cell);
-    const isValue = typeof cell === 'object' && cell.kind === 'string';
-    const isOld = servers[column].condition !== 'up';
-    return html('td', { 'data-tip': tip, 'data-value': isValue, 'data-old': isOld }, text);
+    return html('td', {
+      'data-tip': tip,
+      'data-value': typeof cell === 'object' && cell.kind === 'string',
+      'data-old': servers[column].condition !== 'up',
+      // A narrow cell may hide the difference.
+      'data-behind': typeof cell === 'object' && JSON.stringify(cell) !== newest,
+    }, text);
   });
   const name = html('th', { scope: 'row', 'data-tip': key }, key || '""');
   return html('tr', { 'data-differs': differs }, name, ...values);
@@ -99,8 +130,13 @@ function drawRow({ key, cells, differs }, servers) {
 function describeCell(cell) {
   if (cell === 'absent') return ['–', 'This server does not have the key.'];
   if (cell === 'unknown') return ['?', 'The key is not among those shown for this server.'];
-  if (cell.kind !== 'string') return [`(${cell.kind})`, 'Only the values of strings are shown.'];
-  return [cell.value || '""', cell.value];
+  const text = cell.kind === 'string' ? cell.value || '""' : `(${cell.kind})`;
+  if (cell.version) {
+    const tip = `${text}, last written by entry ${formatCount(cell.version)}`;
+    return [`${text} @${cell.version}`, tip];
+  }
+  const looksLikeSign = cell.kind === 'string' && /^([–?]|\(\w+\))$/.test(text);
+  return looksLikeSign ? [`"${text}"`, `"${text}"`] : [text, text];
 }
 
 /**
@@ -113,6 +149,10 @@ function describeLimits(stores, rows) {
   const cut = stores.find((it) => !it.is_complete);
   if (stores.some((it) => it.is_filtered)) {
     return `Only the keys that you may read${cut ? ', among the first few' : ''}.`;
+  }
+  if (stores[0].prefix) {
+    if (cut) return `The first ${cut.keys.length} such keys.`;
+    return rows === 0 ? 'No such key.' : '';
   }
   if (cut) return `The first ${cut.keys.length} of ${formatCount(cut.key_count)} keys.`;
   return rows === 0 ? 'No keys yet.' : '';

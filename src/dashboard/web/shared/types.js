@@ -89,16 +89,20 @@
  */
 
 /**
- * A server's first keys: `StoreView` in `node/shared/dashboard/store.rs`.
+ * A server's first keys: `StoreView` in `node/ext/dashboard/records/store.rs`.
  * @typedef {object} StoreView
  * @property {number} applied_index The last entry that the keys reflect.
  * @property {number} key_count
- * @property {boolean} is_complete No key lies beyond the limit of `keys`.
+ * @property {string} [prefix] All `keys` start with these bytes, which are in hexadecimal.
+ * @property {boolean} is_complete No such key lies beyond the limit of `keys`.
  * @property {boolean} is_filtered The keys that the viewer may not read are left out.
- * @property {KeyView[]} keys
+ * @property {KeyView[]} keys In the order of their bytes.
  */
 
-/** @typedef {{key: string, kind: string, value: string}} KeyView `kind` is what TYPE returns. */
+/**
+ * `kind` is what TYPE returns. A `version` stands for a value that is not shown in full.
+ * @typedef {{key: string, kind: string, value: string, version?: number | null}} KeyView
+ */
 
 /**
  * One direction of a link that has a fault. Other links are not listed.

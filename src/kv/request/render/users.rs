@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Shown, limit, show};
+use super::{limit, show, shown_for};
 use crate::kv::users::{Commands, KeyPattern, Rule, UserChange};
 
 /// A longer list of rules is truncated.
@@ -11,7 +11,7 @@ const SHOWN_RULES_MAX: usize = 32;
 /// For example `ACL SETUSER ana on >(hidden) ~app:* +@read`.
 impl fmt::Display for UserChange {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = Shown::for_formatter(formatter);
+        let shown = shown_for(formatter);
         let rules_max = limit(formatter, SHOWN_RULES_MAX);
         match self {
             UserChange::Set { name, rules } => {
@@ -34,7 +34,7 @@ impl fmt::Display for UserChange {
 
 impl fmt::Display for Rule {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shown = Shown::for_formatter(formatter);
+        let shown = shown_for(formatter);
         let word = match self {
             Rule::On => "on",
             Rule::Off => "off",
@@ -59,7 +59,7 @@ impl fmt::Display for Rule {
 }
 
 fn show_keys(formatter: &mut fmt::Formatter<'_>, keys: &KeyPattern) -> fmt::Result {
-    let shown = Shown::for_formatter(formatter);
+    let shown = shown_for(formatter);
     let access = match (keys.read, keys.write) {
         (true, true) => "",
         (true, false) => "%R",
@@ -70,7 +70,7 @@ fn show_keys(formatter: &mut fmt::Formatter<'_>, keys: &KeyPattern) -> fmt::Resu
 }
 
 fn show_commands(out: &mut fmt::Formatter<'_>, sign: char, commands: &Commands) -> fmt::Result {
-    let shown = Shown::for_formatter(out);
+    let shown = shown_for(out);
     let at = if matches!(commands, Commands::Category(_)) { "@" } else { "" };
     write!(out, "{sign}{at}{}", shown(commands.name().as_bytes()))
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::cursor::{self, Cursor};
 use super::records::mirror::{Condition, Failure, Mirror};
 use super::records::report::Report;
+use super::records::store::{Selection, decode_prefix};
 use super::{own, peer_report};
 use crate::config::Member;
 use crate::config::naming::place;
@@ -25,6 +26,8 @@ struct Query {
     after: Cursor,
     wants_history: bool,
     is_local: bool,
+    /// The start of the keys to show, in hexadecimal.
+    prefix: String,
 }
 
 #[derive(Serialize)]
@@ -50,12 +53,11 @@ struct ServerEntry {
 /// `reader` has the viewer's rights, if the viewer could also connect to the client port.
 pub fn cluster_json(node: &Node, query: &str, reader: Option<&Rights>) -> Result<String, String> {
     let query = Query::parse(query)?;
-    let mut servers = gather(node, &query);
+    let mut servers = gather(node, &query, reader);
     for report in servers.iter_mut().filter_map(|it| it.report.as_mut()) {
         if !reader.is_some_and(Rights::may_read_log) {
             own::hide_contents(report);
         }
-        report.store = report.store.take().and_then(|store| store.for_user(reader?));
     }
     let mut after = query.after;
     if !query.is_local {
@@ -69,7 +71,7 @@ pub fn cluster_json(node: &Node, query: &str, reader: Option<&Rights>) -> Result
 
 /// What each server that reports has last measured.
 pub fn latest_times(node: &Node) -> BTreeMap<u32, Vec<Timing>> {
-    let servers = gather(node, &Query::default()).into_iter();
+    let servers = gather(node, &Query::default(), None).into_iter();
     servers.filter_map(|it| Some((it.id, it.report?.timings))).collect()
 }
 
@@ -84,7 +86,12 @@ impl Query {
                 }
                 Some(("history", value @ ("0" | "1"))) => query.wants_history = value == "1",
                 Some(("local", value @ ("0" | "1"))) => query.is_local = value == "1",
-                _ => return Err("the parameters are after=CURSOR, history=1 and local=1".into()),
+                Some(("prefix", hex)) if decode_prefix(hex).is_some() => query.prefix = hex.into(),
+                _ => {
+                    return Err(
+                        "the parameters are after=CURSOR, history=1, local=1 and prefix=HEX".into(),
+                    );
+                }
             }
         }
         Ok(query)
@@ -92,20 +99,24 @@ impl Query {
 }
 
 /// Asks all peers at once, and makes this server's own report meanwhile.
-fn gather(node: &Node, query: &Query) -> Vec<ServerEntry> {
+fn gather(node: &Node, query: &Query, reader: Option<&Rights>) -> Vec<ServerEntry> {
+    let selection = reader.map(|rights| Selection::new(&query.prefix, rights));
     let after = |id| query.after.get(&id).copied().unwrap_or_default();
     let peers = if query.is_local { Vec::new() } else { mirrors(node) };
     for (peer, mirror) in &peers {
-        peer_report::refresh(node, peer, mirror, query.wants_history);
+        peer_report::refresh(node, peer, mirror, query.wants_history, selection.as_ref());
     }
-    let own = own::report(node, after(node.config.id), query.wants_history);
+    let mut own = own::report(node, after(node.config.id), query.wants_history);
+    if let (Some(own), Some(selection), Some(rights)) = (&mut own, &selection, reader) {
+        own.store = own::store(node, selection, rights);
+    }
     let mut servers = Vec::new();
     for (peer, mirror) in peers {
         peer_report::wait(&mirror);
         let state = mirror.state.lock();
         let mut report = match &state.failure {
             Some(failure) => Err(failure.clone()),
-            None => Ok(state.view(after(peer.id), query.wants_history)),
+            None => Ok(state.view(after(peer.id), query.wants_history, selection.as_ref())),
         };
         if let (Ok(Some(report)), Some(own)) = (&mut report, &own) {
             share_contents(&own.state, &mut report.state);

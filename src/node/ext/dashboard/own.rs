@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::records::capture::{Capture, Described};
 use super::records::report::{Position, Report, newer, unix_time_ms};
-use super::records::store::StoreCapture;
+use super::records::store::{REPORT_SELECTIONS_MAX, Selection, StoreView};
 use crate::config::limits::{REPORT_INTERVAL_MS_MIN, REPORT_LOCK_MS_MAX};
 use crate::config::naming::place;
 use crate::node::commands::why::Facts;
@@ -31,6 +31,9 @@ pub struct ReportRequest {
     pub wants_history: bool,
     /// The fingerprint of the users that the sender checks its viewers against.
     pub users: u64,
+    /// The keys that its viewers want.
+    #[serde(default)]
+    pub selections: Vec<Selection>,
 }
 
 /// The report for a reader at `after`. `None` if the mutex is stuck and no state has been captured.
@@ -47,7 +50,8 @@ pub fn report(node: &Node, after: Position, wants_history: bool) -> Option<Repor
         age_ms: captured.at.elapsed().as_millis() as u64,
         tick_ms: node.faults.tick_length().as_millis() as u64,
         state: captured.state.clone(),
-        store: dashboard.store.get(|| StoreCapture::of(&node.state_machine)),
+        store: None,
+        stores: Vec::new(),
         is_teaching: node.config.teaching.faults,
         why: match faults.is_paused {
             true => vec![format!("server {} is paused on purpose (FAULT)", node.config.id)],
@@ -65,6 +69,12 @@ pub fn report(node: &Node, after: Position, wants_history: bool) -> Option<Repor
     };
     report.advance(after);
     Some(report)
+}
+
+/// The selected keys, if their user could also learn them with SCAN and GET.
+pub fn store(node: &Node, selection: &Selection, rights: &Rights) -> Option<StoreView> {
+    let capture = || StoreView::capture(&node.state_machine, &selection.prefix, rights);
+    rights.may_browse_keys().then(|| node.dashboard.store.get(selection, capture))?
 }
 
 /// A recent state, or else the latest one.
@@ -87,7 +97,7 @@ pub fn answer_peer(node: &Node, inquiry: &Request, origin: Origin) -> Result<Vec
     if !node.config.dashboard.enabled {
         return Err("its dashboard is off".to_owned());
     }
-    let ReportRequest { cluster, sender, after, wants_history, users } =
+    let ReportRequest { cluster, sender, after, wants_history, users, selections } =
         serde_json::from_slice(&inquiry.body).map_err(|_| "the request cannot be decoded")?;
     if cluster != node.config.cluster || place(sender) != inquiry.sender.place {
         return Err(format!("n{sender} is not a member of this cluster"));
@@ -109,8 +119,10 @@ pub fn answer_peer(node: &Node, inquiry: &Request, origin: Origin) -> Result<Vec
     if !may_see(Rights::may_read_log) {
         hide_contents(&mut report);
     }
-    if !may_see(|rights| rights.may_browse_keys() && rights.may_read_all_keys()) {
-        report.store = None;
+    if may_see(|rights| rights.may_browse_keys() && rights.may_read_all_keys()) {
+        let view =
+            |it| store(node, it, accounts.rights_at(it.user)?).map(|view| (it.clone(), view));
+        report.stores = selections.iter().take(REPORT_SELECTIONS_MAX).filter_map(view).collect();
     }
     serde_json::to_vec(&report).map_err(|error| error.to_string())
 }

@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::own::{LOCKED, ReportRequest};
 use super::records::mirror::{Failure, Mirror, MirrorState};
 use super::records::report::Report;
-use super::records::store::StoreView;
+use super::records::store::{REPORT_SELECTIONS_MAX, Selection};
 use crate::config::Member;
 use crate::config::limits::REPORT_INTERVAL_MS_MIN;
 use crate::config::naming::place;
@@ -46,12 +46,21 @@ const REPORT_REFUSED_PAUSE_MS: u64 = 1000;
 const REPORT_TOO_OLD_PAUSE_MS: u64 = 10_000;
 
 /// Starts a request for the peer's report, unless one is pending or too recent.
-pub fn refresh(node: &Node, peer: &Member, mirror: &Arc<Mirror>, wants_history: bool) {
+pub fn refresh(
+    node: &Node,
+    peer: &Member,
+    mirror: &Arc<Mirror>,
+    wants_history: bool,
+    selection: Option<&Selection>,
+) {
     let link = node.links.get(ServerId(peer.id));
     let is_connected = link.is_some_and(|it| it.encryption.describe() != "down");
     let mut state = mirror.state.lock();
     let lacks_history = wants_history && !state.wants_history && state.failure.is_none();
     state.wants_history |= wants_history;
+    if let Some(selection) = selection {
+        state.wanted.touch(selection);
+    }
     let pause = pause(state.failure.as_ref(), is_connected);
     if state.is_pending
         || !lacks_history && state.requested_at.is_some_and(|at| at.elapsed() < pause)
@@ -102,7 +111,8 @@ fn request(node: &Node, peer: &Member, state: &MirrorState) -> Request {
     let (cluster, sender) = (node.config.cluster.clone(), node.config.id);
     let (party, after) = (Party::new(&cluster, sender), state.position());
     let users = node.auth.directory.current().users.fingerprint();
-    let body = ReportRequest { cluster, sender, after, wants_history: state.wants_history, users };
+    let (wants_history, selections) = (state.wants_history, state.wanted.selections());
+    let body = ReportRequest { cluster, sender, after, wants_history, users, selections };
     let body = serde_json::to_vec(&body).expect("a request serializes to JSON");
     Request { sender: party, receiver: place(peer.id), topic: Topic::Report, body }
 }
@@ -160,7 +170,8 @@ fn decode(bytes: &[u8], id: u32) -> Result<Report, Failure> {
         .flat_map(|it| [&it.topic, &it.text].into_iter().chain(&it.tag).chain(&it.section));
     let texts = events.chain(report.messages.iter().flat_map(|it| [&it.kind, &it.text]));
     let is_bounded = texts.map(String::len).max() <= Some(REPORT_TEXT_BYTES_MAX)
-        && report.store.as_ref().is_none_or(StoreView::is_bounded);
+        && report.stores.len() <= REPORT_SELECTIONS_MAX
+        && report.stores.iter().all(|(_, view)| view.is_bounded());
     if !is_bounded || !is_state(&report.state) {
         return Err(invalid());
     }

@@ -127,6 +127,11 @@ impl Accounts {
         self.rights.get(name)
     }
 
+    /// The rights of the user with this id, unless that user has another revision by now.
+    pub fn rights_at(&self, (id, revision): (u64, u64)) -> Option<&Arc<Rights>> {
+        self.rights.values().find(|it| it.id() == id && it.revision() == revision)
+    }
+
     /// Whether `default` is the only user and is open, as in a cluster that does not use users.
     /// There is then no password to guess and no name to hide.
     pub fn has_no_secrets(&self) -> bool {

@@ -37,6 +37,8 @@ export class Connection {
   credentials = null;
   /** Why no server answers, or null if one does. @type {string | null} */
   problem = null;
+  /** The start of the keys that the reports should have, in hexadecimal. */
+  keyPrefix = '';
   /** @type {Route[]} */
   #routes;
   /** @type {Route} */
@@ -91,7 +93,8 @@ export class Connection {
    * @returns {Promise<void>}
    */
   async poll(wantsHistory) {
-    const query = wantsHistory ? '&history=1' : '';
+    const query = (wantsHistory ? '&history=1' : '')
+      + (this.keyPrefix && `&prefix=${this.keyPrefix}`);
     let problem = this.problem;
     for (const route of this.#candidates()) {
       try {

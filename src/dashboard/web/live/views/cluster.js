@@ -34,7 +34,7 @@ export function createClusterView(container, model, connection, refresh) {
   const panel = createServerPanel(model, commands, close);
   const [stage, dock] = [html('div', { class: 'stage' }), html('div', { class: 'dock' })];
   container.append(toolbar.element, stage, panel.element, dock);
-  const board = createBoard(stage, { onServer: select, onLink: toggleLink });
+  const board = createBoard(stage, { onServer: select, onLink: toggleLink, onKeyFilter });
   const commandLine = createConsole(dock, connection);
   compactWhenLow(stage);
   container.addEventListener('keydown', ({ key, target }) => {
@@ -65,6 +65,12 @@ export function createClusterView(container, model, connection, refresh) {
   /** @type {(a: number, b: number) => void} */
   function toggleLink(a, b) {
     void commands.fault(`${isCut(model.frame(Date.now()), a, b) ? 'CONNECT' : 'CUT'} ${a} ${b}`);
+  }
+
+  /** @type {(prefix: string) => void} */
+  function onKeyFilter(prefix) {
+    connection.keyPrefix = prefix;
+    refresh();
   }
 
   return {

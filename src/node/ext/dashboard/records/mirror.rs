@@ -8,6 +8,7 @@ use parking_lot::{Condvar, Mutex};
 use serde::Serialize;
 
 use super::report::{self, Position, Report, newer};
+use super::store::{Recent, Selection};
 use crate::transport::dial::Inquirer;
 
 /// The state of a server's process, as far as the picture is concerned.
@@ -63,6 +64,8 @@ pub struct MirrorState {
     pub is_pending: bool,
     /// Some viewer has asked for the samples.
     pub wants_history: bool,
+    /// The keys that viewers have asked for.
+    pub wanted: Recent<()>,
 }
 
 impl MirrorState {
@@ -89,7 +92,12 @@ impl MirrorState {
     }
 
     /// The report for a viewer at `after`, with its times moved on to the present.
-    pub fn view(&self, after: Position, wants_history: bool) -> Option<Report> {
+    pub fn view(
+        &self,
+        after: Position,
+        wants_history: bool,
+        selection: Option<&Selection>,
+    ) -> Option<Report> {
         let (all, arrived_at) = self.report.as_ref()?;
         let (start, elapsed) = (after.within(all.position.run), arrived_at.elapsed());
         let samples = all.samples.as_ref().filter(|_| wants_history);
@@ -97,7 +105,8 @@ impl MirrorState {
             time_ms: all.time_ms + elapsed.as_secs_f64() * 1000.0,
             age_ms: all.age_ms.saturating_add(elapsed.as_millis() as u64),
             state: all.state.clone(),
-            store: all.store.clone(),
+            store: all.stores.iter().find(|it| Some(&it.0) == selection).map(|it| it.1.clone()),
+            stores: Vec::new(),
             faults: all.faults.clone(),
             why: all.why.clone(),
             problems: all.problems.clone(),

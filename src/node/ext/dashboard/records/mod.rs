@@ -6,7 +6,7 @@
 //! | `timeline.rs` | the recent events and messages |
 //! | `capture.rs` | the latest copy of the Raft state |
 //! | `tail.rs` | which entries of the log that copy includes |
-//! | `store.rs` | the latest copy of the first keys and values |
+//! | `store.rs` | the latest copies of the keys and values that viewers have selected |
 //! | `mirror.rs` | what is known of a peer's report |
 
 pub mod capture;
@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use self::capture::{Capture, Captures};
 use self::mirror::Mirror;
 use self::report::{Sample, unix_time_ms};
-use self::store::LatestStore;
+use self::store::LatestStores;
 use self::timeline::Timeline;
 use crate::dashboard::Narration;
 use crate::node::services::memory::PoolReport;
@@ -36,7 +36,7 @@ pub struct Records {
     pub run: u32,
     pub timeline: Arc<Timeline>,
     pub captures: Captures,
-    pub store: LatestStore,
+    pub store: LatestStores,
     pub samples: Mutex<VecDeque<Sample>>,
     /// The memory as of the last sample.
     pub pools: Mutex<Vec<PoolReport>>,

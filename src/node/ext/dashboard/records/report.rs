@@ -9,7 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::store::StoreView;
+use super::store::{Selection, StoreView};
 use crate::config::limits::REPORT_EVENTS_PER_RULE_MAX;
 use crate::node::ext::faults::FaultState;
 use crate::node::services::memory::PoolReport;
@@ -35,9 +35,13 @@ pub struct Report {
     pub tick_ms: u64,
     /// A [`ServerState`](crate::dashboard::ServerState).
     pub state: Value,
-    /// It is not a part of `state`, which an older server would pass on without checking rights.
-    #[serde(default)]
+    /// For a browser: the keys that it has selected. An older peer sends its first keys here, in a
+    /// form that cannot be compared with this server's.
+    #[serde(skip_deserializing)]
     pub store: Option<StoreView>,
+    /// For a peer: the keys that its viewers have selected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stores: Vec<(Selection, StoreView)>,
     pub is_teaching: bool,
     pub faults: FaultState,
     pub why: Vec<String>,

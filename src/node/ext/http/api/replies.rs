@@ -1,8 +1,11 @@
 //! Reads replies in the line protocol, and keeps a bounded part of them as JSON.
 //!
-//! The text of a value stays as netcat shows it: quoted and escaped unless it is plain text.
+//! A value is quoted and escaped as in the logs and keys of the dashboard, unless it is plain text.
 
 use serde_json::{Value, json};
+
+use crate::kv::shown::{Quoted, is_visible};
+use crate::protocol::wire::quoting;
 
 /// The replies to one request are cut off after this size, except for the start of each.
 const CONSOLE_REPLY_BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -67,7 +70,8 @@ impl Replies {
             ("_", _) => json!({ "type": "nil" }),
             (":", _) => json!({ "type": "integer", "text": text }),
             ("-", _) => error(text),
-            ("+", _) => json!({ "type": "text", "text": text }),
+            ("+", _) if omitted > 0 => json!({ "type": "text", "text": text }),
+            ("+", _) => json!({ "type": "text", "text": shown(text) }),
             _ => error(&line), // a line that looks like HTTP is answered in HTTP
         };
         self.add(with_omitted(reply, omitted), is_kept);
@@ -88,6 +92,17 @@ impl Replies {
         }
         self.complete.push(reply);
     }
+}
+
+/// Spaces need no quotes, since HELP and the like reply with sentences. A value that starts with a
+/// parenthesis does, or it could be taken for the console's `(nil)` or `(integer) 1`.
+fn shown(text: &str) -> String {
+    if text.starts_with('"') {
+        let words = quoting::split(text.as_bytes(), 1).unwrap_or_default();
+        return words.first().map_or(text.to_owned(), |value| Quoted(value).to_string());
+    }
+    let is_plain = is_visible(text) && !text.starts_with('(') && !text.ends_with(' ');
+    if is_plain { text.to_owned() } else { Quoted(text.as_bytes()).to_string() }
 }
 
 fn with_omitted(mut reply: Value, count: usize) -> Value {

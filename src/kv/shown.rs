@@ -1,0 +1,123 @@
+//! How a key or a value is shown to a person: in LOG, in dumps of the log, and on the dashboard.
+//!
+//! Text in any script stays readable. Whatever is invisible or is not UTF-8 is escaped between
+//! double quotes, so different bytes give different text, and the text is valid inline syntax.
+
+use std::fmt::{self, Write};
+
+/// Displays bytes as one argument of a command.
+pub(crate) struct Shown<'a> {
+    start: &'a [u8],
+    /// That of all bytes. It is stated if `start` is only a part of them.
+    length: usize,
+}
+
+impl Shown<'_> {
+    /// Shows at most `bytes_max` of `bytes`.
+    pub(crate) fn new(bytes: &[u8], bytes_max: usize) -> Shown<'_> {
+        Shown::of_start(bytes, bytes.len(), bytes_max)
+    }
+
+    /// Shows a value of `length` bytes. To end at a whole character, it needs one byte beyond
+    /// `bytes_max` in `start`.
+    pub(crate) fn of_start(start: &[u8], length: usize, bytes_max: usize) -> Shown<'_> {
+        let end = start.len().min(bytes_max);
+        let is_boundary = |at: &usize| start.get(*at).is_none_or(|byte| byte & 0xc0 != 0x80);
+        let end = (end.saturating_sub(3)..=end).rfind(is_boundary).unwrap_or(end);
+        Shown { start: &start[..end], length }
+    }
+}
+
+impl fmt::Display for Shown<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let is_plain = |text: &str| is_visible(text) && !text.contains([' ', '"', '\'', '\\']);
+        match str::from_utf8(self.start) {
+            Ok(text) if !text.is_empty() && is_plain(text) => formatter.write_str(text)?,
+            _ => write!(formatter, "{}", Quoted(self.start))?,
+        }
+        if self.start.len() < self.length {
+            write!(formatter, "…({} bytes)", self.length)?;
+        }
+        Ok(())
+    }
+}
+
+/// Displays bytes between double quotes, with escapes.
+pub(crate) struct Quoted<'a>(pub(crate) &'a [u8]);
+
+impl fmt::Display for Quoted<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_char('"')?;
+        for chunk in self.0.utf8_chunks() {
+            for (character, is_visible) in characters(chunk.valid()) {
+                if is_visible && !matches!(character, '"' | '\\') {
+                    formatter.write_char(character)?;
+                } else {
+                    character.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii().fmt(formatter)?;
+                }
+            }
+            chunk.invalid().escape_ascii().fmt(formatter)?;
+        }
+        formatter.write_char('"')
+    }
+}
+
+/// Whether no character of `text` is invisible.
+pub(crate) fn is_visible(text: &str) -> bool {
+    characters(text).all(|(_, is_visible)| is_visible)
+}
+
+/// Each character, and whether it is visible. Many scripts need combining marks, but one after an
+/// ASCII letter is escaped: `u` with U+0308 looks exactly like `ü`, and is another key.
+fn characters(text: &str) -> impl Iterator<Item = (char, bool)> {
+    text.chars().scan(false, |may_combine, character| {
+        // `escape_debug` has Unicode's tables. It escapes a combining mark only at a text's start.
+        let is_mark = || String::from_iter(['a', character]).escape_debug().count() == 2;
+        let is_visible = match character.is_ascii() {
+            true => !character.is_ascii_control(),
+            false => character.escape_debug().len() == 1 || *may_combine && is_mark(),
+        };
+        *may_combine = is_visible && !character.is_ascii();
+        Some((character, is_visible))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::protocol::wire::quoting;
+
+    #[test]
+    fn text_is_readable_and_what_is_invisible_is_escaped() {
+        let shown = |bytes: &[u8]| Shown::new(bytes, 64).to_string();
+        for text in ["Zürich", "東京", "हिन्दी", "ที่นี่", "שלום", "😀", "❤️"]
+        {
+            assert_eq!(shown(text.as_bytes()), text);
+        }
+        assert_eq!(shown(b"\0*"), r#""\x00*""#);
+        assert_eq!([shown(b"\xff"), shown(br"\xff")], [r#""\xff""#, r#""\\xff""#]);
+        assert_eq!(shown(b"Z\xc3\xbc\xc3"), r#""Zü\xc3""#);
+        for hidden in
+            ['\u{85}', '\u{a0}', '\u{200b}', '\u{2028}', '\u{202e}', '\u{feff}', '\u{308}']
+        {
+            assert!(shown(format!("u{hidden}").as_bytes()).is_ascii(), "{hidden:?}");
+        }
+    }
+
+    #[test]
+    fn a_long_value_is_cut_between_characters() {
+        assert_eq!(Shown::new("a😀😀".as_bytes(), 8).to_string(), "a😀…(9 bytes)");
+        assert_eq!(Shown::new(&[0x80; 9], 4).to_string(), r#""\x80\x80\x80\x80"…(9 bytes)"#);
+    }
+
+    proptest! {
+        #[test]
+        fn the_text_parses_back_to_the_bytes(text: String, rest: Vec<u8>, has_rest: bool) {
+            let bytes = [text.as_bytes(), if has_rest { &rest } else { &[] }].concat();
+            let shown = Shown::new(&bytes, usize::MAX).to_string();
+            prop_assert_eq!(quoting::split(shown.as_bytes(), 1), Ok(vec![bytes.into()]));
+        }
+    }
+}
