@@ -34,7 +34,7 @@ export function createClusterView(container, model, connection, refresh) {
   const panel = createServerPanel(model, commands, close);
   const [stage, dock] = [html('div', { class: 'stage' }), html('div', { class: 'dock' })];
   container.append(toolbar.element, stage, panel.element, dock);
-  const board = createBoard(stage, { onServer: select, onLink: toggleLink });
+  const board = createBoard(stage, { onServer: select, onLink: toggleLink, onKeyFilter });
   const commandLine = createConsole(dock, connection);
   compactWhenLow(stage);
   container.addEventListener('keydown', ({ key, target }) => {
@@ -67,13 +67,19 @@ export function createClusterView(container, model, connection, refresh) {
     void commands.fault(`${isCut(model.frame(Date.now()), a, b) ? 'CONNECT' : 'CUT'} ${a} ${b}`);
   }
 
+  /** @type {(prefix: string) => void} */
+  function onKeyFilter(prefix) {
+    connection.keyPrefix = prefix;
+    refresh();
+  }
+
   return {
     render(frame, leader) {
       setAttributes(stage, { 'data-is-old': model.isLost });
       toolbar.render(leader);
       board.setLinksEnabled(model.isTeaching && !model.isLost);
       board.render(frame);
-      commandLine.setServers(frame.servers.map(({ id }) => id));
+      commandLine.setServers(frame.servers, connection.relayId);
       if (shownEvents !== model.timeline.version) board.showEvents(model.timeline.events);
       shownEvents = model.timeline.version;
       const server = frame.servers.find(({ id }) => id === selected?.id);
