@@ -26,7 +26,7 @@ function measureEntries() {
     const both = [color, backgroundColor].map((it) => luminance(it, Number(opacity)) + 0.05);
     return { term, stage, isInternal, contrast: Math.max(...both) / Math.min(...both) };
   };
-  return [...Array(8).keys()].flatMap((term) => ['committed', 'uncommitted', 'not durable']
+  return [...Array(9).keys()].flatMap((term) => ['committed', 'uncommitted', 'not durable']
     .flatMap((stage) => [measure(term, stage, false), measure(term, stage, true)]));
 }
 

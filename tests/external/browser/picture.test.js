@@ -308,7 +308,7 @@ describe('the board in a browser', () => {
   });
 
   test('every colour of text has a contrast of 4.5 to 1 in both themes', async () => {
-    const terms = times(8, (i) => `term-${i}`);
+    const terms = times(9, (i) => `term-${i}`);
     const texts = ['text', 'muted', 'accent', 'ok', 'warn', 'danger', ...terms];
     const surfaces = ['bg', 'surface', 'surface-raised', 'on-term'];
     for (const theme of ['light', 'dark']) {

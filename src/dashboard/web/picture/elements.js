@@ -43,7 +43,7 @@ export function setVariables({ style }, variables) {
 
 /**
  * Calls `action` on a click, Enter or Space. SVG has no button element that would do so.
- * @param {SVGElement} element
+ * @param {GlobalEventHandlers} element
  * @param {() => void} action
  * @returns {void}
  */

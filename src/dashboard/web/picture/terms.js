@@ -1,7 +1,7 @@
 // The colour of a term, which is the same in every view.
 
-/** Term 0 is grey, which elsewhere means that a server is down. The others share these colours. */
-const COLOR_COUNT = 7;
+/** Term 0 is grey, which elsewhere means that a server is down. Figure 7 needs eight others. */
+const COLOR_COUNT = 8;
 
 /**
  * A CSS colour. Text on it takes `var(--on-term)`. Colours repeat, so show the number too.

@@ -8,6 +8,7 @@ import { createAction, createChoice } from './controls.js';
 
 const SLOW_FACTORS = [1, 5, 20, 50, 100];
 const HINT = 'Click a link to cut it, or a server to pause or crash it. Each command appears here.';
+const ADVICE = 'NOLEADER. A cut-off leader soon steps down: turn on slow motion, then isolate it.';
 
 /**
  * @param {ClusterModel} model
@@ -48,7 +49,10 @@ export function createToolbar(model, commands) {
       slow.set(model.slowFactors, isEnabled);
 
       const { last } = commands;
-      const text = last?.outcome === 'waiting' ? 'waiting for the reply…' : last?.reply;
+      const isTooLate = last?.command === WRITE && last.reply.startsWith('NOLEADER')
+        && model.slowFactors.includes(1);
+      const outcome = isTooLate ? ADVICE : last?.reply;
+      const text = last?.outcome === 'waiting' ? 'waiting for the reply…' : outcome;
       setText(prompt, last ? `n${last.server} ›` : isEnabled ? HINT : '');
       setText(command, last?.command ?? '');
       setText(reply, last ? `${last.outcome === 'failed' ? '✕' : '→'} ${text}` : '');

@@ -3,12 +3,15 @@
 import { html, setAttributes, setText } from '../../shared/dom.js';
 import { formatCount } from '../../shared/format.js';
 import { onResize, reconcile, setVariables } from '../elements.js';
-import { highestLeader, statusOf } from '../roles.js';
+import { currentLeader, highestLeader, statusOf } from '../roles.js';
+import { findConflict } from './conflicts.js';
 import { isInternal } from './folds.js';
 import { createRow, shortText } from './row.js';
-import { chooseWindow, including, lastIndexOf } from './window.js';
+import { createScrolling } from './scrolling.js';
+import { chooseReplayWindow, chooseWindow, lastIndexOf } from './window.js';
 
 /** @import {ServerState, ServerView} from '../../shared/types.js' */
+/** @import {Conflict} from './conflicts.js' */
 /** @import {LogWindow} from './window.js' */
 
 const NAME_REM = 6.4;
@@ -20,35 +23,44 @@ const TWO_LINE_CELL_REM = 4.6;
 /** The characters of a command that fit into a narrow cell, and into a wide one. */
 const CHARACTERS = { narrow: 4, wide: 7 };
 /** In a row below this width, a lesson leaves out the roles, so that all of Figure 7 fits. */
-const TIGHT_REM = { row: 27, name: 2, term: 1.25, command: 3 };
+const TIGHT_REM = { row: 27, name: 2, command: 3 };
+/** A replay narrows its cells to get this many columns. Figure 7 and its next index take 13. */
+const SQUEEZED = {
+  terms: { columns: 13, cell_rem: 1.25 },
+  commands: { columns: 8, cell_rem: 2.6 },
+};
 
 /** @param {boolean} isReplay The same frame must then look the same, whichever came before it. */
 export function createLogs(isReplay) {
   const ruler = html('div', { class: 'log-ruler', 'aria-hidden': 'true' });
   const rows = html('div', { class: 'log-rows', role: 'grid', 'aria-label': 'Log entries' });
   const remark = html('span', { class: 'log-remark' });
+  const scrolling = createScrolling(rows, draw);
   const element = html('section', { class: 'card board-logs', 'aria-label': 'Logs' },
-    html('header', {}, html('h2', {}, 'Logs'), remark), ruler, rows, createLegend());
+    html('header', {}, html('h2', {}, 'Logs'), remark),
+    scrolling.element, ruler, rows, createLegend());
   const keepTabStop = navigateByArrows(rows);
 
   /** @type {Map<number, ReturnType<typeof createRow>>} */
   const views = new Map();
   /** @type {ServerView[]} */
   let servers = [];
-  /** @type {LogWindow | null} */
-  let shown = null;
+  /** The window before the user's scrolling. @type {LogWindow | null} */
+  let usual = null;
+  /** @type {Map<number, Conflict | null>} */
+  let conflicts = new Map();
   /** @type {number | null} */
   let selected = null;
   let [width_rem, drawn] = [50, ''];
 
   function draw() {
     const isTight = isReplay && width_rem < TIGHT_REM.row;
-    const { columns, ...widths } = measure(servers, width_rem, isTight);
-    const previous = isReplay ? null : shown;
-    const newest = chooseWindow(servers, columns, previous, performance.now());
-    const entries = servers.flatMap(({ state }) => state?.entries ?? []);
-    const offending = entries.find((entry) => entry.is_offending);
-    const window = shown = offending ? including(newest, offending.index) : newest;
+    const { columns, ...widths } = measure(servers, width_rem, isTight, isReplay);
+    const states = servers.flatMap(({ state }) => state ?? []);
+    usual = isReplay
+      ? chooseReplayWindow(servers, columns)
+      : chooseWindow(servers, columns, usual, performance.now());
+    const window = scrolling.apply(usual, states);
     const statuses = servers.map((server) => statusOf(server, servers));
     const signature = JSON.stringify(
       [width_rem, selected, window.start, window.scale, statuses, servers.map(fingerprint)]);
@@ -56,6 +68,10 @@ export function createLogs(isReplay) {
     drawn = signature;
 
     const leader = highestLeader(servers);
+    conflicts = new Map(states.map((state) => {
+      const earlier = isReplay ? null : conflicts.get(state.id) ?? null;
+      return [state.id, findConflict(state, currentLeader(servers), earlier)];
+    }));
     const sizes = Object.entries(widths).map(([name, rem]) => [name, `${rem}rem`]);
     setVariables(element, { columns, ...Object.fromEntries(sizes) });
     setAttributes(element, {
@@ -68,9 +84,11 @@ export function createLogs(isReplay) {
     const plain = window.scale > 1 ? '' : ', and shows its term';
     setText(remark, `Each box is ${unit}${isSkewed ? '; the rows are sampled separately' : plain}`);
     drawRuler(ruler, window, widths.cell);
-    reconcile(rows, views, servers.map((server) => server.id), createRow).forEach((view, i) => {
-      view.update(servers[i], statuses[i], window, leader, widths.cell);
-      setAttributes(view.element, { 'data-selected': servers[i].id === selected });
+    const ids = servers.map((server) => server.id);
+    reconcile(rows, views, ids, (id) => createRow(id, scrolling.reveal)).forEach((view, i) => {
+      const conflict = conflicts.get(ids[i])?.index ?? null;
+      view.update(servers[i], statuses[i], window, leader, conflict, widths.cell);
+      setAttributes(view.element, { 'data-selected': ids[i] === selected });
     });
     keepTabStop();
   }
@@ -128,8 +146,9 @@ function fingerprint({ id, state }) {
  * @param {ServerView[]} servers
  * @param {number} width_rem
  * @param {boolean} isTight
+ * @param {boolean} isReplay
  */
-function measure(servers, width_rem, isTight) {
+function measure(servers, width_rem, isTight, isReplay) {
   const states = servers.flatMap(({ state }) => state ?? []);
   const longest = formatCount(Math.max(999, ...states.map((state) => state.last_index + 1)));
   const number = DIGIT_REM * longest.length;
@@ -140,13 +159,15 @@ function measure(servers, width_rem, isTight) {
   const available = width_rem - name - gutter - numbers;
   const isShort = states.every((state) => (state.last_index + 1) * WIDE_CELL_REM <= available);
   const characters = longestCommand(servers);
-  const tight = characters > 0 ? TIGHT_REM.command : TIGHT_REM.term;
-  const usual = width_rem > 44 ? 2.4 : 2.1;
-  const narrow = Math.max(isTight ? tight : usual, 0.6 * termDigits + 0.7);
+  const text_rem = Math.max(0.6 * termDigits + 0.65, isTight && characters ? TIGHT_REM.command : 0);
+  const narrow = Math.max(width_rem > 44 ? 2.4 : 2.1, text_rem);
   const isWide = isShort || characters > CHARACTERS.narrow;
   const wanted = characters > CHARACTERS.wide ? TWO_LINE_CELL_REM : WIDE_CELL_REM;
   const cellMin = isWide ? Math.max(narrow, wanted) : narrow;
-  const columns = Math.max(3, Math.floor(available / cellMin));
+  const squeezed = characters > 0 ? SQUEEZED.commands : SQUEEZED.terms;
+  const fitting = Math.floor(available / Math.max(squeezed.cell_rem, text_rem));
+  const columnsMin = isReplay && !isShort ? Math.min(squeezed.columns, fitting) : 0;
+  const columns = Math.max(3, columnsMin, Math.floor(available / cellMin));
   return { columns, name, gutter, numbers, cell: available / columns };
 }
 
@@ -200,6 +221,7 @@ function createLegend() {
     item(cell('uncommitted'), 'uncommitted', 'On disk, but not known here to be committed.'),
     item(cell('not durable'), 'not durable', 'Only in memory: a crash loses it.'),
     item(cell('internal'), 'internal', 'An entry that the servers write for themselves.'),
+    item(cell('conflict'), 'conflict', 'The leader’s log differs here, or at an earlier index.'),
     item(mark('applied'), 'applied', 'The last entry that the state machine has executed.'),
     item(mark('commit'), 'commit', 'The last entry that this server knows to be committed.'),
     item(mark('durable'), 'durable', 'The last entry on this server’s disk.'),

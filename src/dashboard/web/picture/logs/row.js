@@ -2,7 +2,7 @@
 
 import { html, setAttributes, setText } from '../../shared/dom.js';
 import { formatBytes, formatCount } from '../../shared/format.js';
-import { reconcile, setVariables } from '../elements.js';
+import { onActivate, reconcile, setVariables } from '../elements.js';
 import { termColor } from '../terms.js';
 import { isInternal } from './folds.js';
 import { cellAt, columnOf } from './window.js';
@@ -14,14 +14,18 @@ import { cellAt, columnOf } from './window.js';
 const MARKS = /** @type {const} */ (['applied', 'commit', 'durable']);
 const NOTE_CHARACTER_REM = 0.53;
 
-/** @param {number} id */
-export function createRow(id) {
+/**
+ * @param {number} id
+ * @param {(index: number) => void} reveal Scrolls to an entry.
+ */
+export function createRow(id, reveal) {
   const word = html('span');
   const name = html('div', { class: 'log-name', role: 'rowheader', tabindex: -1 },
     html('b', {}, `n${id}`), word);
   const [cells, marks, progress] = [createCells(), createMarks(), createProgress()];
   const before = html('div', { class: 'log-before', role: 'gridcell', tabindex: -1 });
-  const note = html('div', { class: 'log-note', role: 'gridcell' });
+  const note = html('div', { class: 'log-note', role: 'gridcell', tabindex: -1 });
+  onActivate(note, () => note.dataset.target && reveal(Number(note.dataset.target)));
   const track = html('div', { class: 'log-track' },
     before, cells.element, progress.match, progress.next, note, marks.element);
   const element = html('div', { class: 'log-row', role: 'row', 'data-log': id },
@@ -32,9 +36,10 @@ export function createRow(id) {
    * @param {Status} status
    * @param {LogWindow} window
    * @param {ServerState | null} leader
+   * @param {number | null} conflict The first index that conflicts with the leader's log.
    * @param {number} cell_rem
    */
-  function update({ state, condition }, status, window, leader, cell_rem) {
+  function update({ state, condition }, status, window, leader, conflict, cell_rem) {
     const follower = leader?.followers.find((it) => it.id === id) ?? null;
     const summary = summarize(`n${id}, ${status}`, condition === 'up', state, follower);
     setAttributes(element, {
@@ -47,8 +52,8 @@ export function createRow(id) {
     setAttributes(name, { 'data-tip': summary, 'aria-label': summary });
     setText(word, status);
     drawBefore(before, state, window);
-    const covered_rem = drawNote(note, state, follower, window);
-    cells.update(state, window, window.columns - Math.ceil(covered_rem / cell_rem));
+    const free = drawNote(note, state, follower, window, conflict, cell_rem);
+    cells.update(state, window, free, conflict);
     marks.update(state, window);
     progress.update(follower, window);
   }
@@ -68,8 +73,9 @@ function createCells() {
    * @param {ServerState | null} state
    * @param {LogWindow} window
    * @param {number} free The columns that the row's note does not cover.
+   * @param {number | null} conflict
    */
-  function update(state, window, free) {
+  function update(state, window, free, conflict) {
     const columns = Array.from({ length: window.columns }, (_, i) => i + 1);
     const shown = state?.entries.filter((entry) => entry.index > window.start) ?? [];
     reconcile(element, views, columns, create).forEach(({ element: box }, i) => {
@@ -80,7 +86,8 @@ function createCells() {
       const times = count > 1 ? ` ×${formatCount(count)}` : '';
       const isOffending = entry && entry.is_offending;
       const contents = entry ? `${entry.text}${times}${remarkOn(entry)}` : '';
-      const text = cell && describeCell(cell, state, contents);
+      const isConflict = cell !== null && conflict !== null && cell.last >= conflict;
+      const text = cell && describeCell(cell, state, contents, isConflict);
       setAttributes(box, {
         hidden: !cell || (i >= free && !isOffending),
         'data-index': cell?.last,
@@ -88,6 +95,7 @@ function createCells() {
         'data-kind': entry && entry.kind,
         'data-internal': entry && !isOffending && isInternal(entry),
         'data-offending': isOffending,
+        'data-conflict': isConflict,
         'data-text': (entry && shortText(entry) + times) || null,
         'data-folded': count > 1,
         'data-tip': text,
@@ -190,30 +198,43 @@ function drawBefore(block, state, window) {
  * @param {ServerState | null} state
  * @param {Follower | null} follower
  * @param {LogWindow} window
- * @returns {number} How much of the end of the row it covers, in rem.
+ * @param {number | null} conflict
+ * @param {number} cell_rem
+ * @returns {number} The columns that it leaves free.
  */
-function drawNote(note, state, follower, window) {
-  const transfer = state?.receiving ?? follower?.sending;
+function drawNote(note, state, follower, window, conflict, cell_rem) {
+  // The leader still counts a transfer that has ended, until it receives the reply.
+  const transfer = state ? state.receiving : follower?.sending;
   const percent = transfer
     && Math.floor((100 * transfer.stored_bytes) / Math.max(transfer.total_bytes, 1));
-  const end = columnOf(window, state?.last_index ?? 0);
-  const lead = (state?.last_index ?? 0) - window.head;
+  const last = state?.last_index ?? 0;
+  const end = columnOf(window, last);
+  const [isBefore, isAfter] = [state && end === 0 && window.start > 0, end > window.columns];
+  const isAtEnd = end > window.columns / 2;
   const parts = [
     !state && 'log unknown',
-    state?.last_index === 0 && window.start === 0 && 'empty log',
-    state && end === 0 && window.start > 0 && `${formatCount(-lead)} behind`,
-    end > window.columns && `${formatCount(lead)} ahead`,
+    state && last === 0 && window.start === 0 && 'empty log',
+    isBefore && window.head > last && `${formatCount(window.head - last)} behind`,
+    isAfter && `…${formatCount(last)}`,
     transfer && `receiving a snapshot: ${percent} % of ${formatBytes(transfer.total_bytes)}`,
   ].filter(Boolean);
-  const [text, isAtEnd] = [parts.join(' · '), end > window.columns / 2];
+  const freeColumns = () => window.columns - (isAtEnd && parts.length > 0
+    ? Math.ceil((1 + NOTE_CHARACTER_REM * parts.join(' · ').length) / cell_rem) : 0);
+  const hidesConflict = conflict !== null
+    && (isBefore || columnOf(window, conflict) > freeColumns());
+  if (hidesConflict) parts.unshift(`conflict at ${formatCount(conflict)}`);
+  const target = hidesConflict ? conflict : (isBefore || isAfter) && last;
   setAttributes(note, {
     hidden: parts.length === 0,
     'data-transfer': Boolean(transfer),
     'data-at-end': isAtEnd,
+    'data-conflict': hidesConflict,
+    'data-target': target || null,
+    'data-tip': target ? `Click to see index ${formatCount(target)}` : null,
   });
   setVariables(note, { column: end, done: `${percent ?? 0}%` });
-  setText(note, text);
-  return isAtEnd && text ? 1 + NOTE_CHARACTER_REM * text.length : 0;
+  setText(note, parts.join(' · '));
+  return freeColumns();
 }
 
 /**
@@ -242,13 +263,15 @@ function remarkOn({ kind, is_offending }) {
  * @param {Cell} cell
  * @param {ServerState} state
  * @param {string} contents
+ * @param {boolean} isConflict
  * @returns {string}
  */
-function describeCell({ first, last, term, stage }, state, contents) {
+function describeCell({ first, last, term, stage }, state, contents, isConflict) {
   const place = first === last
     ? `Index ${formatCount(last)}`
     : `Indexes ${formatCount(first)} to ${formatCount(last)}`;
   const facts = [place, `term ${term ?? 'unknown'}`, stage];
+  if (isConflict) facts.push('conflicts with the leader’s log');
   if (last <= state.applied_index) facts.push('applied');
   if (stage === 'committed' && last > state.durable_index) facts.push('not yet durable here');
   return `${facts.join(', ')}\n${contents}`.trim();

@@ -1,7 +1,7 @@
 // Chooses the part of the logs that is shown: the newest entries, in columns shared by all rows.
 //
 // Under load, the servers differ by more entries than there are columns. A column then stands for
-// 10, 100 or more entries, so that the lag is visible as a distance.
+// 5, 10 or more entries, so that the lag is visible as a distance.
 
 import { currentLeader } from '../roles.js';
 import { findFolds, lastIndexAt, positionOf } from './folds.js';
@@ -63,17 +63,36 @@ export function chooseWindow(servers, columns, previous, now_ms) {
 }
 
 /**
- * A window that shows `index` as a single entry: the given one, or else one that starts just
- * before it.
+ * A window of single entries that starts after `index`, or as near to it as the logs reach.
  * @param {LogWindow} window
+ * @param {ServerState[]} states
  * @param {number} index
  * @returns {LogWindow}
  */
-export function including(window, index) {
-  const { start, scale, columns } = window;
-  if (scale === 1 && index > start && index <= start + columns) return window;
-  const first = Math.max(0, index - 2);
-  return { ...window, start: first, scale: 1, head: first + columns };
+export function startingAfter(window, states, index) {
+  const folds = findFolds(states);
+  const first = Math.min(...states.map((state) => positionOf(folds, state.first_index - 1)));
+  const last = Math.max(0, ...states.map((state) => positionOf(folds, state.last_index)));
+  const position = Math.min(Math.max(positionOf(folds, index), first), last + 1 - window.columns);
+  return { ...window, start: lastIndexAt(folds, Math.max(position, 0)), scale: 1, folds };
+}
+
+/**
+ * A replay stands still, so it always shows single entries: the offending one, or else the place
+ * where the logs of a majority end.
+ * @param {ServerView[]} servers
+ * @param {number} columns
+ * @returns {LogWindow}
+ */
+export function chooseReplayWindow(servers, columns) {
+  const window = chooseWindow(servers, columns, null, 0);
+  const states = servers.flatMap(({ state }) => state ?? []);
+  const offending = states.flatMap((state) => state.entries).find((entry) => entry.is_offending);
+  const ends = states.map((state) => state.last_index).sort((a, b) => b - a);
+  const index = offending?.index ?? ends[Math.floor(ends.length / 2)] ?? 0;
+  const isShown = index > window.start && columnOf(window, index) <= columns;
+  if (window.scale === 1 && (isShown || index === 0)) return window;
+  return startingAfter(window, states, index - Math.floor(columns / 2));
 }
 
 /**
@@ -84,7 +103,9 @@ export function including(window, index) {
  */
 function scaleFor(lag, columns) {
   if (lag <= 2 * columns) return 1;
-  return 10 ** Math.ceil(Math.log10(lag / Math.max(columns - SPARE_COLUMNS, 1)));
+  const needed = lag / Math.max(columns - SPARE_COLUMNS, 1);
+  const power = 10 ** Math.ceil(Math.log10(needed));
+  return [power / 5, power / 2].find((scale) => scale >= needed) ?? power;
 }
 
 /**
@@ -126,7 +147,16 @@ export function cellAt(window, state, column) {
   const first = Math.max(lastIndexOf(window, column - 1) + 1, state.first_index);
   const last = Math.min(lastIndexOf(window, column), state.last_index);
   if (first > last) return null;
-  const term = state.terms.find((it) => it.first <= last && last <= it.last)?.term ?? null;
+  const term = termAt(state, last);
   if (last <= state.commit_index) return { first, last, term, stage: 'committed' };
   return { first, last, term, stage: last <= state.durable_index ? 'uncommitted' : 'not durable' };
+}
+
+/**
+ * @param {ServerState} state
+ * @param {number} index
+ * @returns {number | null}
+ */
+export function termAt({ terms }, index) {
+  return terms.find(({ first, last }) => first <= index && index <= last)?.term ?? null;
 }
