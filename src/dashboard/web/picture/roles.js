@@ -39,14 +39,27 @@ export function currentLeader(servers) {
  * @returns {Status}
  */
 export function statusOf({ id, condition, state }, servers) {
+  if (condition !== 'up' && state && isRemoved(state, servers)) return 'non-member';
   if (condition !== 'up') return condition;
   if (!state) return 'starting';
   if (state.role === 'leader') return supersedingTerm(state, servers) ? 'old leader' : 'leader';
   if (state.role !== 'follower') return state.role;
   const authority = highestLeader(servers) ?? state;
   if (authority.learner === id) return 'learner';
-  if (authority.voters.includes(id)) return 'follower';
+  // A server uses a membership only when that entry is in its own log.
+  if (authority.voters.includes(id)) return state.voters.includes(id) ? 'follower' : 'learner';
   return isReadReplica(id, servers) ? 'learner' : 'non-member';
+}
+
+/**
+ * @param {ServerState} state
+ * @param {ServerView[]} servers
+ * @returns {boolean} Its own log makes this server a voter, but the leader's does not list it.
+ */
+function isRemoved({ id, voters }, servers) {
+  const leader = currentLeader(servers);
+  if (!leader || !voters.includes(id) || leader.voters.includes(id)) return false;
+  return leader.followers.every((it) => it.id !== id);
 }
 
 /**
@@ -78,6 +91,7 @@ export function isNoVoter(id, servers) {
 export function detailOf({ id, condition, state, age_ms }, servers) {
   if (!state && isNoVoter(id, servers)) return 'not a voter';
   if (!state) return condition === 'starting' ? '' : 'state unknown';
+  if (isRemoved(state, servers)) return condition === 'up' ? 'removed' : `removed, ${condition}`;
   if (condition === 'paused') return `paused as ${state.role}`;
   if (condition !== 'up') {
     const age = formatDuration(Math.floor(age_ms / 1000) * 1000);
