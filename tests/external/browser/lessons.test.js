@@ -174,7 +174,7 @@ const outOfView = (selectors) => page.evaluate((all) => all.filter((selector) =>
 }), selectors);
 
 test('a phone shows each caption together with the cluster, the logs and the keys', async () => {
-  await page.setViewportSize({ width: 390, height: 750 });
+  await page.setViewportSize({ width: 390, height: 720 });
   for (const [name, stops] of played) {
     await open(name);
     for (const { step } of stops) {

@@ -50,9 +50,9 @@ test('the page follows a cluster whose servers die', async (t) => {
     await page.locator('[data-tag="C2"]', { hasText: `n${next} has a majority` }).last().waitFor();
     await server(page, old, 'unreachable').click();
     await page.getByText(`raft-server serve --config FILE --id ${old}`).waitFor();
-    await page.locator('.problems summary').click();
+    await page.locator('.problems-count').click();
     await page.locator('.problems li', { hasText: `cannot reach peer=n${old}` }).first().waitFor();
-    await page.locator('.problems summary').click();
+    await page.locator('.problems-count').click();
     await cluster.restart(old);
     await page.getByText(RegExp(`n${old} starts in term [1-9]`)).waitFor();
     assert.deepEqual(errors, []);

@@ -44,7 +44,7 @@ function navigate() {
   const target = parseHash(location.hash);
   tab = target.tab;
   showTab();
-  if (tab === 'lessons') lessons.show(target.lesson);
+  if (tab === 'lessons') lessons.show(target.lesson, target.caption);
   else lessons.hide();
 }
 

@@ -49,6 +49,8 @@ export function createSequenceDialog() {
   return {
     element,
     show(command, reply, diagram) {
+      // The user has left the tab before the reply, and an invisible dialog would block the page.
+      if (element.parentElement?.closest('[hidden]')) return;
       const note = 'EXPLAIN did not execute the command. The times come from other requests.';
       element.style.setProperty('--lanes', String(diagram.participants.length));
       element.replaceChildren(html('div', { class: 'sequence-body' },

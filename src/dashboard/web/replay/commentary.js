@@ -13,7 +13,7 @@ import { countWhile } from './outline.js';
 /** @typedef {{element: HTMLElement, render(step: number): void}} Commentary */
 
 /** The start of a caption's paragraph that asks the student something. */
-const QUESTION = 'Question: ';
+export const QUESTION = 'Question: ';
 /** The start of the paragraph after it. */
 const ANSWER = 'Answer: ';
 

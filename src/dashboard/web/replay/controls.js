@@ -53,17 +53,18 @@ const SHORTCUTS = new Map([
 ]);
 
 /**
- * The command of a key, unless the browser or the focused element has its own use for it.
+ * The command of a key, unless the browser or the focused element has its own use for it. The keys
+ * that turn the page belong to no control.
  * @param {KeyboardEvent} event
+ * @param {boolean} isFocusByPointer A control that was only clicked does not keep any key.
  * @returns {Command | undefined}
  */
-export function commandOf(event) {
+export function commandOf(event, isFocusByPointer) {
   if (event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey) return undefined;
-  const typing = 'input:not([type=range], [type=checkbox]), textarea, select, dialog';
-  const pressable = 'button, summary, [role=button], [type=checkbox]';
-  const owners = event.key === ' ' ? `${typing}, ${pressable}` : typing;
-  if (event.target instanceof Element && event.target.closest(owners)) return undefined;
-  return SHORTCUTS.get(event.key.toLowerCase());
+  const command = SHORTCUTS.get(event.key.toLowerCase());
+  if (isFocusByPointer || command === 'next' || command === 'previous') return command;
+  const owners = event.key === ' ' ? 'select, button, summary, [type=checkbox]' : 'select';
+  return event.target instanceof Element && event.target.closest(owners) ? undefined : command;
 }
 
 /**

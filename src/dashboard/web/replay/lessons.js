@@ -1,10 +1,12 @@
-// The Lessons tab: the list of lessons, or the player with one of them.
+// The Lessons tab: the list of lessons, or the player with one of them. The address names the
+// lesson and the number of its caption, as in `#lessons/figure-8/4`.
 
 import { html } from '../shared/dom.js';
 import { createPlayer } from './player.js';
 
 /** @import {Recording} from './recording.js' */
 
+const LOAD_TIMEOUT_MS = 10_000;
 const PAPER = { href: 'https://raft.github.io/raft.pdf', target: '_blank', rel: 'noreferrer' };
 
 /**
@@ -14,11 +16,12 @@ const PAPER = { href: 'https://raft.github.io/raft.pdf', target: '_blank', rel: 
 
 /**
  * @param {HTMLElement} container
- * @returns {{show(name?: string): void, hide(): void}}
+ * @returns {{show(name?: string, caption?: number): void, hide(): void}}
  */
 export function createLessons(container) {
   const root = html('div', { class: 'lessons' });
   container.append(root);
+  const pageTitle = document.title;
   /** @type {Map<string, unknown>} The files fetched so far. They outlast the server. */
   const files = new Map();
   /** @type {{destroy(): void} | null} */
@@ -29,24 +32,32 @@ export function createLessons(container) {
   /** @type {(name: string) => Promise<unknown>} */
   async function load(name) {
     if (!files.has(name)) {
-      const response = await fetch(`assets/lessons/${name}.json`);
+      const signal = AbortSignal.timeout(LOAD_TIMEOUT_MS);
+      const response = await fetch(`assets/lessons/${name}.json`, { signal });
       if (!response.ok) throw new Error(`status ${response.status}`);
       files.set(name, await response.json());
     }
     return files.get(name);
   }
 
+  /** A class kills and pauses servers, including the one that has sent this page. */
+  async function loadAll() {
+    for (const { name } of /** @type {Lesson[]} */ (await load('index'))) await load(name);
+  }
+
   /** @returns {void} */
   function hide() {
+    document.title = pageTitle;
     generation += 1;
     player?.destroy();
     player = null;
     root.replaceChildren();
   }
 
-  /** @type {(name?: string) => Promise<void>} */
-  async function show(name) {
+  /** @type {(name?: string, caption?: number) => Promise<void>} */
+  async function show(name, caption = 1) {
     hide();
+    root.append(html('p', { class: 'lesson-list muted', role: 'status' }, 'Loading…'));
     const mine = generation;
     let lessons, recording;
     try {
@@ -54,17 +65,39 @@ export function createLessons(container) {
       const isKnown = lessons.some((lesson) => lesson.name === name);
       if (name && isKnown) recording = /** @type {Recording} */ (await load(name));
     } catch {
-      if (mine === generation) root.append(failure(() => show(name)));
+      if (mine === generation) root.replaceChildren(failure(() => show(name, caption)));
       return;
     }
     if (mine !== generation) return;
-    if (recording) player = createPlayer(root, recording, { links: linksFrom(lessons, name) });
-    else root.append(list(lessons, name));
+    document.title = `${recording?.title ?? 'Lessons'} · ${pageTitle}`;
+    if (!name || !recording) return root.replaceChildren(list(lessons, name));
+    const captions = recording.steps.flatMap((it, step) => (it.caption ? [step] : []));
+    root.replaceChildren();
+    player = createPlayer(root, recording, {
+      links: linksFrom(lessons, name),
+      opening: captions[Math.min(caption, captions.length) - 1],
+      onStep: (step) => keepInAddress(name, captions.filter((it) => it <= step).length),
+    });
     // On a phone, a lesson needs the whole screen.
-    if (recording) root.scrollIntoView();
+    root.scrollIntoView();
   }
 
+  loadAll().catch(() => {}); // `show` tries again, and reports a failure
   return { show, hide };
+}
+
+/**
+ * Adds no entry to the history, so that Back leaves the lesson.
+ * @param {string} name
+ * @param {number} caption
+ * @returns {void}
+ */
+function keepInAddress(name, caption) {
+  const lesson = `#lessons/${name}`;
+  const hash = caption > 1 ? `${lesson}/${caption}` : lesson;
+  // The player runs on for a moment after the user has followed a link.
+  const isOpen = `${location.hash}/`.startsWith(`${lesson}/`);
+  if (isOpen && hash !== location.hash) history.replaceState(null, '', hash);
 }
 
 /**

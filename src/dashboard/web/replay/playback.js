@@ -13,6 +13,9 @@ export class Playback {
    * @type {number | null}
    */
   goal = null;
+  /** How long to wait at some steps on the way, in ms. @type {Map<number, number>} */
+  #waits = new Map();
+  #remainingWaitMs = 0;
 
   /** @param {number} last The last step of the recording. */
   constructor(last) {
@@ -49,9 +52,11 @@ export class Playback {
   /**
    * Plays the steps up to a later one.
    * @param {number} goal
+   * @param {Map<number, number>} [waits] By step, in order.
    * @returns {void}
    */
-  playTo(goal) {
+  playTo(goal, waits = new Map()) {
+    [this.#waits, this.#remainingWaitMs] = [waits, 0];
     this.position = this.step;
     this.goal = goal > this.step ? goal : null;
   }
@@ -64,16 +69,22 @@ export class Playback {
   /**
    * @param {number} elapsedMs
    * @param {number} stepsPerSecond
+   * @param {number} [speed] A factor for the steps and for the waits.
    * @returns {void}
    */
-  advance(elapsedMs, stepsPerSecond) {
+  advance(elapsedMs, stepsPerSecond, speed = 1) {
     if (this.goal === null) {
       const [gap, reach] = [this.step - this.position, elapsedMs / GLIDE_MS];
       this.position = Math.abs(gap) <= reach ? this.step : this.position + Math.sign(gap) * reach;
       return;
     }
-    this.position = Math.min(this.position + (elapsedMs / 1000) * stepsPerSecond, this.goal);
+    this.#remainingWaitMs -= elapsedMs * speed;
+    if (this.#remainingWaitMs > 0) return;
+    const stop = [...this.#waits.keys()].find((it) => it > this.step) ?? this.goal;
+    const reach = this.position + (elapsedMs / 1000) * stepsPerSecond * speed;
+    this.position = Math.min(reach, stop, this.goal);
     this.step = Math.floor(this.position);
+    if (this.step === stop) this.#remainingWaitMs = this.#waits.get(stop) ?? 0;
     if (this.step === this.goal) this.goal = null;
   }
 }

@@ -5,7 +5,7 @@
 
 import { createBoard } from '../picture/board.js';
 import { html, setAttributes } from '../shared/dom.js';
-import { createCaptions, createReport } from './commentary.js';
+import { QUESTION, createCaptions, createReport } from './commentary.js';
 import { commandOf, createControls } from './controls.js';
 import { createDiagram } from './diagram.js';
 import { createFrames } from './frames.js';
@@ -20,6 +20,7 @@ import { Playback } from './playback.js';
 /**
  * @typedef {object} PlayerOptions
  * @property {(step: number) => void} [onStep] Called when another step is shown.
+ * @property {number} [opening] The step that is shown first.
  * @property {HTMLElement[]} [links] Shown below a lesson's caption.
  */
 
@@ -27,6 +28,8 @@ import { Playback } from './playback.js';
 const STEPS_PER_SECOND = { lesson: 1.1, run: 10 };
 /** A lesson plays faster where the way to the next caption would take longer than this. */
 const CAPTION_SECONDS_MAX = 9;
+/** 170 words a minute, since a caption is read together with the picture. */
+const READING_MS_PER_WORD = 350;
 /** The most recent events that the timeline lists. */
 const TIMELINE_EVENTS = 60;
 /** A longer gap between two animation frames means that the page was in the background. */
@@ -41,10 +44,10 @@ const FRAME_MS_MAX = 250;
 export function createPlayer(container, recording, options = {}) {
   const outline = outlineOf(recording);
   const playback = new Playback(recording.steps.length - 1);
-  playback.seek(outline.opening);
+  playback.seek(options.opening ?? outline.opening);
   const settings = { speed: 1, showsHeartbeats: true };
   const animation = createAnimation((elapsedMs) => {
-    playback.advance(elapsedMs, paceAt(outline, playback.step) * settings.speed);
+    playback.advance(elapsedMs, paceAt(outline, playback.step), settings.speed);
     update();
   });
 
@@ -64,20 +67,26 @@ export function createPlayer(container, recording, options = {}) {
     if (playback.isMoving) animation.request();
   }
 
+  let isFocusByPointer = false;
+  const onPointer = () => (isFocusByPointer = true);
+
   /** @type {(event: KeyboardEvent) => void} */
   function onKey(event) {
-    const command = commandOf(event);
+    if (event.key === 'Tab') isFocusByPointer = false;
+    const command = commandOf(event, isFocusByPointer);
     if (!command || container.getClientRects().length === 0) return;
     event.preventDefault();
     actions[command]();
   }
 
   document.addEventListener('keydown', onKey);
+  document.addEventListener('pointerdown', onPointer);
   update();
   return {
     seek: actions.seek,
     destroy() {
       document.removeEventListener('keydown', onKey);
+      document.removeEventListener('pointerdown', onPointer);
       animation.cancel();
       parts.destroy();
     },
@@ -103,7 +112,11 @@ function paceAt({ captions }, step) {
  * @param {Outline} outline
  * @returns {Omit<Actions, 'setSpeed' | 'toggleHeartbeats' | 'zoomIn' | 'zoomOut'>}
  */
-function navigation(playback, { violation }, { stops, captions, mistake }) {
+function navigation(playback, { steps, violation }, { stops, captions, mistake }) {
+  const textAt = (/** @type {number} */ step) => steps[step].caption ?? '';
+  const questions = captions.filter((step) => textAt(step).includes(QUESTION));
+  const readingMs = new Map(captions.map((step) =>
+    [step, READING_MS_PER_WORD * textAt(step).split(/\s+/).length]));
   return {
     seek: (step) => playback.seek(step),
     first: () => playback.seek(0),
@@ -123,7 +136,7 @@ function navigation(playback, { violation }, { stops, captions, mistake }) {
     play() {
       if (playback.goal !== null) return playback.pause();
       if (playback.step === playback.last) playback.seek(0);
-      playback.playTo(playback.last);
+      playback.playTo(questions.find((it) => it > playback.step) ?? playback.last, readingMs);
     },
   };
 }

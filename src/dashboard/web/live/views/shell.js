@@ -43,7 +43,7 @@ export class Shell {
         html('nav', { class: 'tabs', 'aria-label': 'Views' }, ...this.#links),
         this.#status, this.problems.element,
         html('div', { class: 'top-bar-end' }, this.#relay, this.#logout, createThemeButton())),
-      this.#banner,
+      this.#banner, this.problems.list,
       html('main', {}, gate, ...Object.values(this.views)));
   }
 
@@ -60,9 +60,12 @@ export class Shell {
     this.#gate.hidden = isAdmitted || tab === 'lessons';
     for (const [name, element] of Object.entries(this.views)) {
       element.hidden = name !== tab || !this.#gate.hidden;
+      // A modal dialog blocks the whole page, even while it is invisible.
+      if (element.hidden) for (const dialog of element.querySelectorAll('dialog')) dialog.close();
     }
     this.#status.hidden = this.#relay.hidden = !isLive;
-    if (!isLive) this.#banner.hidden = this.problems.element.hidden = true;
+    if (!isLive) this.#banner.hidden = true;
+    if (!isLive) this.problems.hide();
   }
 
   /**
@@ -115,12 +118,13 @@ export class Shell {
 }
 
 /**
- * @param {string} hash Such as `#lessons/election`.
- * @returns {{tab: Tab, lesson: string | undefined}}
+ * @param {string} hash Such as `#lessons/election/3`.
+ * @returns {{tab: Tab, lesson: string | undefined, caption: number}}
  */
 export function parseHash(hash) {
-  const [tab, lesson] = hash.slice(1).split('/');
-  return { tab: tab === 'metrics' || tab === 'lessons' ? tab : 'cluster', lesson };
+  const [tab, lesson, number] = hash.slice(1).split('/');
+  const caption = parseInt(number, 10) || 1;
+  return { tab: tab === 'metrics' || tab === 'lessons' ? tab : 'cluster', lesson, caption };
 }
 
 /**
