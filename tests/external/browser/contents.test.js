@@ -36,7 +36,9 @@ const cells = (selector) => page.$$eval(`[data-log="1"] .log-cell${selector}`, (
     const { content, display, width } = getComputedStyle(cell, '::after');
     const isDrawn = display !== 'none' && parseFloat(width) > 30;
     const isPale = getComputedStyle(cell).getPropertyValue('--pale') !== '';
-    return { text: isDrawn && content, isPale };
+    // Firefox does not resolve `attr()` in a computed style.
+    const text = content === 'attr(data-text)' ? `"${cell.dataset.text}"` : content;
+    return { text: isDrawn && text, isPale };
   }));
 
 test('internal entries stand back, and commands do not', async () => {

@@ -108,7 +108,7 @@ test("a student's markup stays text, and a long word does not widen a phone's pa
   await page.click('summary:visible');
   assert.ok((await report()).split(markup).length > 3);
   assert.equal(await page.locator('img').count(), 0);
-  assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
+  assert.equal(await page.$eval('html', (it) => it.scrollWidth - it.clientWidth), 0);
 });
 
 test('the pages have logged no error', () => assert.deepEqual(browser.errors, []));
