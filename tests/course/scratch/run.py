@@ -171,6 +171,9 @@ class Quick(Exercise):
         failure = self.check_mistake("solution", "append-the-first-entries-after-a-snapshot")
         self.assertRegex(failure["deviation"], "AppendEntries .* arrives much later")
 
+    def test_a_scenario_repeats_the_first_entries_after_a_whole_log_is_compacted(self):
+        self.check_mistake("figure-2", "first-entries-follow-the-snapshot")
+
     def test_a_log_ends_one_entry_before_the_snapshot(self):
         _, edits = self.mistake("solution", "append-the-last-entry-of-the-snapshot")
         failure = self.scores(1, edits, "--stage", "snapshots", "--seed", "6")["stages"][0][

@@ -335,12 +335,15 @@ SNAPSHOT_MISTAKES = {
             "        if success:",
         ),
     ],
-    "first-entries-replace-those-after-a-snapshot": [
+    # The follower skips the entries that its snapshot covers, unless they begin the log.
+    "first-entries-follow-the-snapshot": [
         (
             "if success:",
-            'if index == 0 < self.log.start and message["entries"]:\n'
-            '            self.log.entries[1:2] = message["entries"][:1]\n'
-            "            self.persist(self.log.start + 1)\n"
+            'first = message["entries"] if index == 0 < self.log.start else []\n'
+            "        for at, entry in enumerate(first, self.log.start + 1):\n"
+            '            if not self.has(entry["term"], at):\n'
+            "                self.log.replace(at, [entry])\n"
+            "                self.persist(at)\n"
             "        if success:",
         ),
     ],

@@ -6,8 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use super::steps::{Shape, shape};
 use crate::lab::course::engine::{Action, Packet, Step};
 use crate::lab::course::scratch::cluster::Cluster;
@@ -65,30 +63,7 @@ pub struct Deviation {
 
 /// Deviations with the same fault and type of message are alike, unless they differ in whether the
 /// step writes, and whether that write replaces the disk.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Class {
-    fault: Fault,
-    shape: Option<Shape>,
-    write: Option<bool>,
-    /// How many lists in a late message are not empty. This tells entries from a heartbeat.
-    filled_lists: usize,
-    /// Who gets a late message that writes. One follower has taken its snapshot, and the other has
-    /// installed it.
-    receiver: Option<ServerId>,
-}
-
-impl Class {
-    fn new(fault: Fault, shape: Option<Shape>, write: Option<bool>) -> Class {
-        Class { fault, shape, write, filled_lists: 0, receiver: None }
-    }
-
-    fn late(prefix: usize, packet: &Packet<Value>, write: Option<bool>) -> Class {
-        let fields = packet.message.as_object().into_iter().flat_map(|it| it.values());
-        let filled_lists = fields.filter_map(Value::as_array).filter(|it| !it.is_empty()).count();
-        let (shape, receiver) = (Some(shape(packet)), write.map(|_| packet.to));
-        Class { fault: Fault::Late(prefix), shape, write, filled_lists, receiver }
-    }
-}
+type Class = (Fault, Option<Shape>, Option<bool>);
 
 impl Cluster<'_, '_> {
     /// Deviations begin at the first mark. Late messages arrive at each further one.
@@ -105,9 +80,9 @@ impl Cluster<'_, '_> {
         let mut add = |class: Class, step, prefix| {
             let count = counts.entry(class).or_default();
             let is_about_disks = matches!(self.stage, Stage::Persistence | Stage::Snapshots);
-            let is_relevant = is_about_disks || !matches!(class.fault, Fault::SlowWrite(..));
+            let is_relevant = is_about_disks || !matches!(class.0, Fault::SlowWrite(..));
             let is_default = is_relevant && count.is_multiple_of(SAMPLE_INTERVAL);
-            deviations.push(Deviation { fault: class.fault, step, prefix, is_default });
+            deviations.push(Deviation { fault: class.0, step, prefix, is_default });
             *count += 1;
         };
         let mut writes = BTreeMap::new();
@@ -117,12 +92,12 @@ impl Cluster<'_, '_> {
             let shape = received.map(|at| shape(&self.network[at]));
             if let Some(position) = received {
                 writes.entry(position).or_insert(write);
-                add(Class::new(Fault::Lost, shape, None), step, prefix);
+                add((Fault::Lost, shape, None), step, prefix);
             }
             for fault in WRITE_FAULTS.into_iter().filter(|_| write.is_some()) {
                 let has_crash = !matches!(fault, Fault::SlowWrite(_, End::Completes));
                 if !has_crash || self.stage >= Stage::Persistence {
-                    add(Class::new(fault, shape, write), step, prefix);
+                    add((fault, shape, write), step, prefix);
                 }
             }
         }
@@ -131,7 +106,7 @@ impl Cluster<'_, '_> {
                 let (server, action) = packet.receive();
                 let write = writes.get(&position).copied().flatten();
                 let step = Step { number: self.trace.steps[prefix - 1].number + 1, server, action };
-                add(Class::late(prefix, packet, write), step, prefix);
+                add((Fault::Late(prefix), Some(shape(packet)), write), step, prefix);
             }
         }
         deviations
@@ -152,11 +127,6 @@ impl Cluster<'_, '_> {
                 self.execute(step)?;
                 self.finish_writes(id, sent)?;
                 self.write_once(id, peer)?;
-                // If it has overwritten entries that were applied, only a restart shows that.
-                if self.stage >= Stage::Persistence && self.trace.writes.contains_key(&step.number)
-                {
-                    self.next((id, Action::Restart))?;
-                }
             }
             Fault::SlowWrite(meanwhile, end) => {
                 self.execute(step)?;

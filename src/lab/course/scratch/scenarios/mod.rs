@@ -60,6 +60,7 @@ pub fn choose(stage: Stage, seed: u64) -> Option<(u32, Script)> {
         (Stage::Snapshots, 8) => (5, snapshots::on_compacted_logs),
         (Stage::Snapshots, 9) => (3, snapshots::snapshot_of_a_prefix),
         (Stage::Snapshots, 10) => (3, snapshots::late_snapshots),
+        (Stage::Snapshots, 11) if seed == 11 => (5, snapshots::late_entries),
         _ => return None,
     })
 }

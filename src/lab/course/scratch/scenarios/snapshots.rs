@@ -175,6 +175,20 @@ pub fn late_snapshots(cluster: &mut Cluster) -> Check {
     cluster.repeat_every_type()
 }
 
+/// `b` compacts its whole log, and then gets every message of `a` again. An old entry that it
+/// appends behind its snapshot has the current term, so the next writes do not replace it.
+pub fn late_entries(cluster: &mut Cluster) -> Check {
+    let [a, b, c, ..] = ALL;
+    cluster.elect(&ALL)?;
+    // These exceed the limit of a disk, and `b` stores them all before any is committed.
+    cluster.write(&[a, b], 2 * FULL_LOG, true)?;
+    cluster.commit_in_turn([a, b, c])?;
+    cluster.repeat_messages(a, &[b])?;
+    // If the old entry is a no-op, only the second write shows that `b` has skipped the first.
+    cluster.write(&[a, b, c], 2, true)?;
+    cluster.commit_in_turn([a, b, c])
+}
+
 /// `a` gets three batches of writes. `b` commits the first, while `c` stores the first two, and its
 /// replies are delayed. Returns the packets that `a` has sent meanwhile, which have not arrived.
 fn delay_replies(
@@ -237,6 +251,21 @@ impl Cluster<'_, '_> {
         self.write(&[leader, first], FULL_LOG * self.rng(leader).pick(&[1, 2]), true)?;
         self.replicate(&[leader, second], 0)?;
         self.time_out(&[leader, first, second])
+    }
+
+    /// One follower after the other gets heartbeats until it stores nothing more, because some
+    /// designs send one entry with each. Then both learn the commit index.
+    fn commit_in_turn(&mut self, group @ [leader, first, second]: [ServerId; 3]) -> Check {
+        for follower in [first, second] {
+            for _ in 0..=2 * FULL_LOG {
+                let disk = self.servers[&follower].disk.clone();
+                self.time_out(&[leader, follower])?;
+                if self.servers[&follower].disk == disk {
+                    break;
+                }
+            }
+        }
+        self.time_out(&group)
     }
 
     /// If a heartbeat has several messages, delivers either only the first or only the others.
