@@ -43,6 +43,11 @@ impl ClusterVersion {
     /// Lets servers hold every pop by default, and makes them prove a secret to each other.
     pub const V9: ClusterVersion = ClusterVersion(9);
     /// The highest version that this build supports.
+    ///
+    /// After you raise it, the build fails until `DIRECTORY_FORMAT_MAX` is raised too, which keeps
+    /// older binaries out of the data directory. Add a golden log for the new version to
+    /// `tests/storage/golden/replay.rs`, and add the released version to `RELEASED` in
+    /// `src/sim/world/release.rs`, so that the simulator upgrades from it.
     pub const LATEST: ClusterVersion = ClusterVersion::V9;
 
     /// Whether every rule that this build knows holds at this version.

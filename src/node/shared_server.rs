@@ -5,8 +5,18 @@
 //! [`SharedServer::update`]. No I/O, logging or waiting happens under the mutex, so a slow disk,
 //! peer or client delays only the thread that deals with it.
 //!
-//! A peer's link, the state of discovery or the table of blocked clients may be locked while this
-//! mutex is taken. The [architecture](crate::docs::architecture) page has the order of all locks.
+//! # The order of locks
+//!
+//! - The state machine, then the table of blocked clients or a client connection. The state machine
+//!   has a lock, so that the fast path can execute the current batch on another thread.
+//! - A link, then this mutex. A thread locks the link before it takes that peer's messages, so they
+//!   reach the socket in order.
+//! - The state of discovery, then this mutex.
+//! - The table of blocked clients, then this mutex, or a client's `probing` and then its
+//!   connection.
+//! - A client connection, then the change buffer, then the clients' budget. A socket's TLS state,
+//!   the polling threads' batch, the ledger of pops and the locks in `node/services/auth` are
+//!   innermost.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

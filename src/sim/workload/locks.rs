@@ -1,7 +1,8 @@
 //! The requests of the clients that have leases and take locks.
 //!
 //! They have a database to themselves. The value of each key is the id of its lease, so the first
-//! two arguments of a request say what it is about.
+//! two arguments of a request say what it is about. They go silent when the faults stop, so that
+//! their leases must end. They use no transactions, scripts or users.
 
 use crate::kv::database::Database;
 use crate::sim::base::Random;

@@ -62,7 +62,6 @@ runbooks! {
     PIPES = BACKUPS, "Use pipes";
     SECURE = SECURITY, "Secure an existing cluster";
     SECURE_WITHOUT_DOWNTIME = SECURITY, "Without downtime";
-    OTHER_CA = SECURITY, "From another CA";
     RENEW = SECURITY, "Renew and rotate";
     LOST_PASSWORD = USERS, "A lost password";
     LOST_MAJORITY = TROUBLESHOOTING, "A lost majority";

@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use super::hosts::{Hosts, TIMEOUT};
 use super::page::Runbook;
 use super::site::{ALL, REDIS_CLI, Site};
-use super::{DEPLOY, LOST_PASSWORD, OTHER_CA, RENEW, SECURE, SECURE_WITHOUT_DOWNTIME};
+use super::{DEPLOY, LOST_PASSWORD, RENEW, SECURE, SECURE_WITHOUT_DOWNTIME};
 use crate::support::{text, wait_for};
 
 /// A cluster that is in use, and has neither TLS nor a password yet.
@@ -115,8 +115,8 @@ fn reset_the_password(site: &Site) {
 fn certificates_from_openssl_work_beside_those_that_certs_signs_with_the_same_ca() {
     let site = open_site(13);
     site.configure(Runbook::open(SECURE).settings());
-    let commands = Runbook::open(OTHER_CA).rest().join("\n");
-    site.run(1, &format!("mkdir tls; cd tls\n{commands}"));
+    let recipe = concat!(env!("CARGO_MANIFEST_DIR"), "/src/docs/recipes/other_ca.sh");
+    site.run(1, &format!("mkdir tls; cd tls; bash '{recipe}'"));
     let certificate = || fs::read(site.file(1, "tls/server-3.pem")).expect("a certificate");
     let from_openssl = certificate();
     create_password_and_certificates(&site);

@@ -5,7 +5,8 @@
 
 use super::{Action, Packet, ServerId, Step};
 
-/// Puts the rarest schedules, such as Figure 8, among the default seeds.
+/// Puts the rarest schedules, such as Figure 8, among the default seeds. Some mutants show in one
+/// seed of a few hundred, so try other values if `tests/course/mistakes` fails after a change.
 const SEED_OFFSET: u64 = 1420;
 
 /// A cluster, as the scheduler sees it.

@@ -1,5 +1,8 @@
 //! The seeds whose servers have only 64 MiB, and what their memory service must achieve.
 //!
+//! A server must stay within that limit, evict or refuse nobody while memory is spare, end every
+//! wait, and lose no reply at a graceful stop.
+//!
 //! The connections' memory is real, and [`bulk`] clients use it up. The rest is a model, because
 //! the simulated store is tiny: it stands for a store of a seeded size, and each batch of entries
 //! leaves some fragmentation, and some old values under the view of a snapshot.
