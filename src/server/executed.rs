@@ -58,14 +58,12 @@ const SNAPSHOT_KEY_BYTES: u64 = 40;
 /// Statistics of the store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StoreStats {
-    /// When the next key expires.
+    /// When the next key or field expires.
     pub next_deadline: Option<Timestamp>,
     /// The number of live keys.
     pub keys: u64,
     /// The number of keys in memory, including expired ones that have not been removed yet.
     pub held: u64,
-    /// The number of keys with an expiry time.
-    pub expiring: u64,
     /// The total size of the keys and values.
     pub bytes: u64,
 }
@@ -78,7 +76,6 @@ impl StoreStats {
         for (_, store) in machine.databases() {
             stats.keys += store.len() as u64;
             stats.held += store.len_with_expired() as u64;
-            stats.expiring += store.expiring() as u64;
             stats.bytes += store.bytes();
         }
         stats

@@ -1,6 +1,7 @@
 //! Log time: timestamps, and entries that carry only a timestamp.
 
 use crate::kv::StateMachine;
+use crate::kv::cluster::ClusterVersion;
 use crate::raft::types::{self, Index, ServerId, SnapshotId, Term, Timestamp};
 use crate::raft::{self, ConnectionId, Recovered};
 use crate::server::executed::Executed;
@@ -58,6 +59,22 @@ fn an_idle_leader_appends_a_timestamp_every_minute() {
     assert!(leader.raft().last_timestamp() > Timestamp(hour_ms - 60_000));
     let count = leader.raft().log().last_index().0;
     assert!((59..=62).contains(&count), "{count} entries");
+}
+
+/// That bounds how late a key or a field expires after a restart with a wrong wall clock.
+#[test]
+fn an_idle_leader_appends_a_timestamp_every_second_while_anything_has_a_deadline() {
+    let (mut leader, mut machine) = single_leader();
+    leader.support_version(ClusterVersion::V6);
+    let next_deadline = Some(Timestamp(3_600_000));
+    for now_ms in (0..=10_000).step_by(100) {
+        leader.set_time(now_ms);
+        leader.set_time_of_day(5_000_000 + now_ms);
+        report(&mut leader, StoreStats { next_deadline, ..StoreStats::default() });
+        leader.tick(now_ms);
+        drain(&mut leader, &mut machine);
+        assert!(leader.raft().last_timestamp().0 + 1_000 >= now_ms, "at {now_ms} ms");
+    }
 }
 
 /// EXAT refers to the Unix epoch.

@@ -38,7 +38,8 @@ impl Server {
 
     /// Servers that are short of space keep what is left for deletions.
     fn idle_ms_max(&self) -> u64 {
-        let has_deadlines = self.store.expiring > 0 && self.read_clocks().wall_ms.is_some();
+        let has_deadlines =
+            self.store.next_deadline.is_some() && self.read_clocks().wall_ms.is_some();
         match has_deadlines && self.gateway.all_have_space() {
             true => CLOCK_ENTRY_MS_EXPIRING,
             false => CLOCK_ENTRY_MS_MAX,
