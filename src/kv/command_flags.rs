@@ -30,6 +30,8 @@ pub(crate) enum Flag {
     CrossesDatabases,
     /// The call may give a key a new deadline.
     SetsDeadline,
+    /// It reads only those fields of a hash that its arguments name.
+    ReadsNamedFields,
     /// It has the options of SORT, whose patterns may name any key.
     Sorts,
     /// It writes only if an option names a destination, as STORE does.

@@ -10,6 +10,7 @@ use super::glob;
 use crate::config::limits::{OVERDUE_KEYS_MAX, OVERDUE_WORK_MAX};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::command_flags::Flag;
 use crate::kv::read_context::{QueryContext, ReadClock};
 use crate::kv::reply::{ReadResult, Reply, TooOld};
 use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
@@ -84,10 +85,17 @@ impl Store {
         mut affected: impl Iterator<Item = Slice<'a>>,
         is_affected: impl Fn(StoredDeadline) -> bool,
     ) -> bool {
+        // In a large hash of sessions, some field is nearly always overdue.
+        let named_fields = match read {
+            Action::Call(call) if call.spec().has(Flag::ReadsNamedFields) => {
+                call.arguments().get(1..)
+            }
+            _ => None,
+        };
         let is_affected = |key: &Bytes| {
             self.find(key).is_some_and(|found| {
                 let hash = found.value.expiring_hash().into_iter();
-                let of_fields = hash.flat_map(|it| it.next_deadlines(self.clock()));
+                let of_fields = hash.flat_map(|it| it.future_deadlines(self.clock(), named_fields));
                 found.deadline.into_iter().chain(of_fields).any(&is_affected)
             })
         };

@@ -9,7 +9,7 @@ use std::ops::Range;
 use triomphe::Arc;
 
 use super::{Collection, Hash, SortedSet};
-use crate::kv::bytes::Slice;
+use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::clock::Clock;
 use crate::kv::clock::StoredDeadline::{self, LogTime, TimeOfDay};
 
@@ -57,6 +57,17 @@ impl ExpiringHash {
     ) -> impl Iterator<Item = StoredDeadline> {
         let ranks = self.ranks(clock).into_iter().filter_map(|(mut all, due)| all.nth(due));
         ranks.map(|rank| deadline_of(self.deadlines.nth(rank).1))
+    }
+
+    /// The deadlines of these fields that `clock` has not reached, or else `next_deadlines`.
+    pub(in crate::kv) fn future_deadlines(
+        &self,
+        clock: Clock,
+        fields: Option<&[Bytes]>,
+    ) -> impl Iterator<Item = StoredDeadline> {
+        let named = fields.unwrap_or_default().iter().filter_map(|field| self.deadline(field));
+        let next = fields.is_none().then(|| self.next_deadlines(clock));
+        named.filter(move |it| !clock.has_reached(*it)).chain(next.into_iter().flatten())
     }
 
     /// The number of fields that have expired and are still stored.

@@ -24,10 +24,10 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write Hash Fast] [At(0): Write] Arguments,
         "sets the field if it does not exist: 1 if set, otherwise 0";
     "HGET" "key field", exactly(2), Read(get),
-        [Read Hash Fast] [At(0): Read] Element,
+        [Read Hash Fast] [At(0): Read] Element + ReadsNamedFields,
         "returns the field's value, or _ if there is none";
     "HMGET" "key field [field ...]", at_least(2), Read(get_many),
-        [Read Hash Fast] [At(0): Read] Element + RepeatsValues,
+        [Read Hash Fast] [At(0): Read] Element + RepeatsValues + ReadsNamedFields,
         "returns the values of the fields, with _ for each missing field";
     "HGETALL" "key", exactly(1), Read(get_all),
         [Read Hash Slow] [At(0): Read] Linear,
@@ -42,13 +42,13 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write Hash Fast] [At(0): Write] Arguments,
         "deletes the fields and returns how many existed";
     "HEXISTS" "key field", exactly(2), Read(exists),
-        [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
+        [Read Hash Fast] [At(0): ReadOrWrite] Arguments + ReadsNamedFields,
         "returns 1 if the field exists, otherwise 0";
     "HLEN" "key", exactly(1), Read(length),
         [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
         "returns the number of fields";
     "HSTRLEN" "key field", exactly(2), Read(value_length),
-        [Read Hash Fast] [At(0): ReadOrWrite] Arguments,
+        [Read Hash Fast] [At(0): ReadOrWrite] Arguments + ReadsNamedFields,
         "returns the length of the field's value in bytes, or 0 if there is none";
     "HINCRBY" "key field increment", exactly(3), Grow(increment),
         [Write Hash Fast] [At(0): ReadAndWrite] Arguments,

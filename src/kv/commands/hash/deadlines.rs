@@ -37,19 +37,19 @@ pub(in crate::kv::commands) const COMMANDS: &[CommandRow] = commands! {
         help: EXPIRE_HELP;
     "HTTL" "key FIELDS numfields field [field ...]", at_least(4),
         Read(|reader, arguments| time_to_live(reader, arguments, EX)),
-        [Read Hash Fast] [At(0): Read] Arguments,
+        [Read Hash Fast] [At(0): Read] Arguments + ReadsNamedFields,
         "returns the seconds until each field expires; -1 never, -2 no such field";
     "HPTTL" "key FIELDS numfields field [field ...]", at_least(4),
         Read(|reader, arguments| time_to_live(reader, arguments, PX)),
-        [Read Hash Fast] [At(0): Read] Arguments,
+        [Read Hash Fast] [At(0): Read] Arguments + ReadsNamedFields,
         "like HTTL, in milliseconds";
     "HEXPIRETIME" "key FIELDS numfields field [field ...]", at_least(4),
         Read(|reader, arguments| time_to_live(reader, arguments, EXAT)),
-        [Read Hash Fast] [At(0): Read] Arguments,
+        [Read Hash Fast] [At(0): Read] Arguments + ReadsNamedFields,
         "like HTTL, as a Unix time in seconds";
     "HPEXPIRETIME" "key FIELDS numfields field [field ...]", at_least(4),
         Read(|reader, arguments| time_to_live(reader, arguments, PXAT)),
-        [Read Hash Fast] [At(0): Read] Arguments,
+        [Read Hash Fast] [At(0): Read] Arguments + ReadsNamedFields,
         "like HTTL, as a Unix time in milliseconds";
     "HPERSIST" "key FIELDS numfields field [field ...]", at_least(4), Shrink(persist),
         [Write Hash Fast] [At(0): Write] Arguments,

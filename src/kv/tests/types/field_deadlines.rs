@@ -153,6 +153,21 @@ fn a_read_waits_for_an_overdue_field_and_for_a_correction_of_the_time_of_day() {
 }
 
 #[test]
+fn a_read_of_named_fields_does_not_wait_for_the_others() {
+    let mut client = Client::with_offset(5000);
+    client.check(
+        "HSETEX h PX 99 FIELDS 1 due 1 \n HSETEX h PX 999 FIELDS 1 later 1 \n HSET h kept 1",
+    );
+    for read in ["HGET h", "HMGET h kept", "HEXISTS h", "HSTRLEN h", "HTTL h FIELDS 2 kept"] {
+        for field in ["due", "later", "kept", "absent"] {
+            let line = format!("{read} {field}");
+            assert_eq!(client.must_wait(&line, 100, 0), field == "due", "{line}");
+        }
+    }
+    assert!(client.must_wait("HGETALL h", 100, 0));
+}
+
+#[test]
 fn a_step_of_the_time_of_day_moves_no_duration_and_revives_no_field() {
     let mut client = Client::with_offset(5000);
     let count = 3 * EXPIRED_PER_CLOCK_ENTRY_MAX;

@@ -38,7 +38,8 @@ impl HistoryChecker<'_> {
             let is_timely = |index| {
                 let view = replay.model.view(database, index);
                 let mut deadlines_ms = keys.iter().filter_map(|it| view.deadline_in_log_time(it));
-                let mut fields_ms = keys.iter().filter_map(|it| view.first_field_deadline(it));
+                let mut fields_ms =
+                    keys.iter().filter_map(|it| view.first_field_deadline(it, &action));
                 deadlines_ms.all(|at_ms| at_ms - i128::from(floor_ms) >= left_ms_min)
                     && fields_ms.all(|at_ms| at_ms > i128::from(floor_ms))
             };

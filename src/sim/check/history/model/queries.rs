@@ -7,7 +7,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
-use crate::kv::request::{DeadlineFormat, Query};
+use crate::kv::request::{Action, DeadlineFormat, Query};
 
 /// One database, as it was after the entry at `index`.
 #[derive(Clone, Copy)]
@@ -30,10 +30,22 @@ impl<'a> View<'a> {
         Some(timeline.log_ms(index) + timeline.ms_until(due, index))
     }
 
-    /// Like `deadline_in_log_time`, for the field of a hash that expires first.
-    pub(in crate::sim::check::history) fn first_field_deadline(self, key: &Bytes) -> Option<i128> {
+    /// Like `deadline_in_log_time`, for the first to expire of the fields that `read` depends on.
+    pub(in crate::sim::check::history) fn first_field_deadline(
+        self,
+        key: &Bytes,
+        read: &Action,
+    ) -> Option<i128> {
         let (timeline, index) = (&self.model.timeline, self.index);
-        let deadlines = self.hash(key)?.values().filter_map(|field| field.due);
+        const NAMING_FIELDS: [&str; 6] =
+            ["HGET", "HMGET", "HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME"];
+        let is_read = |name: &Bytes| match read {
+            Action::Call(call) if NAMING_FIELDS.contains(&call.name()) => {
+                call.arguments().contains(name)
+            }
+            _ => true,
+        };
+        let deadlines = self.hash(key)?.iter().filter(|it| is_read(it.0)).filter_map(|it| it.1.due);
         let left_ms = deadlines.map(|due| timeline.ms_until(due, index)).min()?;
         timeline.has_time_of_day(index).then(|| timeline.log_ms(index) + left_ms)
     }
