@@ -15,12 +15,8 @@ use crate::kv::bytes::Bytes;
 use functions::CompiledLibrary;
 pub(crate) use functions::LoadOutcome;
 
-/// Between scripts, garbage is collected when it exceeds this, or [`GARBAGE_DIVISOR`]'s share of the
-/// live memory. More garbage has left the processor's cache before it is swept and reused.
-const GARBAGE_BYTES: usize = 64 << 10;
-
-/// A collection visits all live memory, so with many cached scripts it must be rarer.
-const GARBAGE_DIVISOR: usize = 4;
+/// Between scripts, garbage is collected when it exceeds the live memory by this much.
+const GARBAGE_BYTES: usize = 256 << 10;
 
 /// How many runs share the cost of compiling a script, unless it may be too large for the cache.
 const RUNS_PER_COMPILATION: u64 = 64;
@@ -241,8 +237,7 @@ impl Interpreter {
         if self.is_tainted {
             return None;
         }
-        let garbage_bytes_max = GARBAGE_BYTES.max(self.live_bytes / GARBAGE_DIVISOR);
-        if self.lua.used_memory() > self.live_bytes + garbage_bytes_max {
+        if self.lua.used_memory() > 2 * self.live_bytes + GARBAGE_BYTES {
             // KEYS and ARGV stay set after a run, which would keep their contents alive.
             for name in ["KEYS", "ARGV"] {
                 self.globals.set(name, Value::Boolean(false)).ok()?;
