@@ -100,7 +100,7 @@ impl Permissions {
         forbidden.map_or(Ok(()), |key| Err(Denied::Key(key.clone())))
     }
 
-    fn check_prefix(&self, prefix: &[u8]) -> Result<(), Denied> {
+    pub(crate) fn check_prefix(&self, prefix: &[u8]) -> Result<(), Denied> {
         self.check_range(prefix, after_prefix(prefix).as_deref())
     }
 

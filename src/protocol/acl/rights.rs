@@ -104,6 +104,11 @@ impl Rights {
         self.permissions.keys.allows(key, KeyAccess::Read)
     }
 
+    /// Whether they allow reading every possible key that starts with `prefix`.
+    pub(crate) fn may_read_prefix(&self, prefix: &[u8]) -> bool {
+        self.permissions.check_prefix(prefix).is_ok()
+    }
+
     /// Every key that they allow reading starts with exactly one of these. They are sorted.
     pub(crate) fn readable_prefixes(&self) -> Vec<&[u8]> {
         self.permissions.keys.readable_prefixes()

@@ -14,6 +14,5 @@ pub use explain::explain;
 pub use members::{MemberReport, MemberState, MembersReport};
 pub(crate) use problem::{DAMAGE_KINDS, Problem, Severity};
 pub(crate) use status::ServerStatus;
-pub(crate) use status::lag_entries;
 pub use status::{PeerReport, PeerState, RoleName, StatusDetails, StatusReport};
 pub use why::{voters_and_quorum, why};

@@ -228,18 +228,6 @@ impl StatusReport {
     }
 }
 
-/// The entries that a follower is known to lack. A new leader's `match_index` of 0 only says that
-/// the follower has not answered. While the leader probes, `next_index` says what it may have.
-pub(crate) fn lag_entries(
-    last_index: u64,
-    match_index: u64,
-    next_index: u64,
-    is_probed: bool,
-) -> u64 {
-    let is_unknown = is_probed && match_index == 0;
-    last_index.saturating_sub(if is_unknown { next_index.saturating_sub(1) } else { match_index })
-}
-
 impl PeerReport {
     fn to_line(&self) -> String {
         let PeerReport { id, votes, match_index, next_index, last_contact_ms, state } = self;

@@ -134,6 +134,18 @@ fn a_user_sees_only_what_scan_and_get_would_show_it() {
         }
         is_complete.then_some(())
     });
+
+    // A filter does not reveal whether a forbidden key starts with it: "ot" does, and "ox" not.
+    for pattern in ["~*:2", "~o"] {
+        run(&cluster, 1, &[&format!("ACL SETUSER shop resetkeys {pattern}")]);
+        let [used, unused] = ["6f74", "6f78"].map(|hex| {
+            wait_for("the keys of a filter", LEADER_TIMEOUT, || {
+                let store = &stores_at(&shop, &format!("/api/cluster?prefix={hex}"))[0];
+                Some((store["is_complete"].as_bool()?, store["keys"].clone()))
+            })
+        });
+        assert_eq!(used, unused, "{pattern}");
+    }
 }
 
 #[test]

@@ -18,9 +18,6 @@ use crate::protocol::acl::Rights;
 
 const REPORT_KEYS_MAX: usize = 32;
 
-/// The keys that are tried against the patterns of a user who may not read all keys.
-const REPORT_CANDIDATE_KEYS_MAX: usize = 512;
-
 /// The bytes that it shows of each key and each value.
 const REPORT_KEY_BYTES_MAX: usize = 64;
 
@@ -134,21 +131,19 @@ impl StoreView {
     /// The first keys that start with `prefix` and that the user may read.
     pub fn capture(machine: &Mutex<StateMachine>, prefix: &str, rights: &Rights) -> Option<Self> {
         let (wanted, is_filtered) = (decode_prefix(prefix)?, !rights.may_read_all_keys());
-        let prefixes = Vec::from_iter(rights.readable_prefixes().into_iter().filter_map(|it| {
-            if wanted.starts_with(it) {
-                Some(&*wanted)
-            } else {
-                it.starts_with(&wanted).then_some(it)
-            }
-        }));
-        let keys_max = if is_filtered { REPORT_CANDIDATE_KEYS_MAX } else { REPORT_KEYS_MAX };
+        // Seeking the filter among forbidden keys would reveal whether any of them starts with it.
+        let mut prefixes = vec![&*wanted];
+        if !rights.may_read_prefix(&wanted) {
+            prefixes = rights.readable_prefixes();
+            prefixes.retain(|it| it.starts_with(&wanted) || wanted.starts_with(it));
+        }
         let machine = machine.try_lock_for(Duration::from_millis(REPORT_STORE_LOCK_MS_MAX))?;
-        let (candidates, has_all) = machine.preview(&prefixes, keys_max, REPORT_KEY_BYTES_MAX + 1);
+        let (mut keys, is_complete) =
+            machine.preview(&prefixes, REPORT_KEYS_MAX, REPORT_KEY_BYTES_MAX + 1);
         let (applied_index, key_count) = (machine.applied_index(), machine.store().len());
         drop(machine);
-        let mut readable = candidates.iter().filter(|it| rights.may_read_key(&it.key));
-        let keys = readable.by_ref().take(REPORT_KEYS_MAX).map(KeyView::of).collect();
-        let (prefix, is_complete) = (prefix.to_owned(), has_all && readable.next().is_none());
+        keys.retain(|it| it.key.starts_with(&wanted) && rights.may_read_key(&it.key));
+        let (prefix, keys) = (prefix.to_owned(), keys.iter().map(KeyView::of).collect());
         Some(StoreView { applied_index, key_count, prefix, is_complete, is_filtered, keys })
     }
 

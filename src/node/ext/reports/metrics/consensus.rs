@@ -6,7 +6,7 @@ use crate::node::commands::status;
 use crate::node::context::Node;
 use crate::node::services::stats::measurements::Measurements;
 use crate::node::services::stats::scrape::{Scrape, Value};
-use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusReport, lag_entries};
+use crate::protocol::introspect::{PeerReport, PeerState, RoleName, StatusReport};
 use crate::raft::types::ServerId;
 use crate::server::Server;
 
@@ -81,13 +81,7 @@ fn peers(status: &StatusReport, replicas: &[u32], node: &Node, out: &mut Scrape)
     let help = "Whether the peer is connected and, if this server leads, responds.";
     per_peer("peer_up", help, &|peer| Some(Value::Gauge(is_up(peer).into())));
     per_peer("peer_lag_entries", "Entries of this leader that the peer has not stored.", &|peer| {
-        let is_probed = !matches!(peer.state, PeerState::Stream | PeerState::Snapshot);
-        Some(Value::Gauge(lag_entries(
-            status.last_index,
-            peer.match_index?,
-            peer.next_index?,
-            is_probed,
-        )))
+        Some(Value::Gauge(status.last_index.saturating_sub(peer.match_index?)))
     });
     per_peer("peer_match_index", "The last entry that the peer has stored.", &|peer| {
         peer.match_index.map(Value::Gauge)
