@@ -12,7 +12,6 @@ use crate::node::ext::reports;
 use crate::node::services::memory::ServerBytes;
 use crate::node::services::stats::meter::Access;
 use crate::node::services::stats::process::ProcessUsage;
-use crate::protocol::introspect::lag_entries;
 use crate::server::Server;
 
 pub struct Sampler {
@@ -79,13 +78,13 @@ impl Sampler {
 impl Gauges {
     fn of(server: &Server) -> Gauges {
         let status = server.raft().status();
+        // A new leader's `match_index` of 0 only says that the follower has not answered. While
+        // the leader probes, `next_index` says how much the follower may have.
         let lags = status.peers.iter().map(|it| {
-            lag_entries(
-                status.last_index.0,
-                it.match_index.0,
-                it.next_index.0,
-                !it.streaming && it.snapshot.is_none(),
-            )
+            let is_unknown = it.match_index.0 == 0 && !it.streaming && it.snapshot.is_none();
+            let stored =
+                if is_unknown { it.next_index.0.saturating_sub(1) } else { it.match_index.0 };
+            status.last_index.0.saturating_sub(stored)
         });
         Gauges {
             replication_lag: server.raft().is_leader().then(|| lags.max().unwrap_or(0)),
