@@ -1,7 +1,7 @@
 //! The names of keys in a temporary file, to be compared with those of another such set.
 //!
 //! A lookup in a file would take a system call for each key. So keys are only appended, to the
-//! partition that their fingerprint selects, and a comparison loads one partition at a time.
+//! partition that their checksum selects, and a comparison loads one partition at a time.
 
 use std::io;
 
@@ -63,9 +63,11 @@ fn new_chunk(previous: Option<Place>) -> Vec<u8> {
 
 impl KeySet {
     pub fn insert(&mut self, database: u64, key: &[u8]) -> Result<(), Failure> {
-        let fingerprint = u128::from_be_bytes(fingerprint(database, key));
+        let fingerprint = u128::from_le_bytes(fingerprint(database, key));
         let record = Record { fingerprint, database, key_bytes: key.len() };
-        let (chunk, mut buffer) = (&mut self.newest[fingerprint as usize % PARTITIONS], [0; 40]);
+        // Unlike the fingerprint it is not random, so two runs list their keys in the same order.
+        let partition = crc32fast::hash(key) as usize % PARTITIONS;
+        let (chunk, mut buffer) = (&mut self.newest[partition], [0; 40]);
         chunk.extend_from_slice(postcard::to_slice(&record, &mut buffer).expect("a record fits"));
         chunk.extend_from_slice(key);
         if chunk.len() >= CHUNK_BYTES {
@@ -78,7 +80,7 @@ impl KeySet {
         Ok(())
     }
 
-    /// Visits each insertion, in no particular order.
+    /// Visits each insertion, in an order that depends only on the insertions.
     pub fn compare(
         &self,
         other: &KeySet,
