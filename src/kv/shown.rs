@@ -5,6 +5,9 @@
 
 use std::fmt::{self, Write};
 
+/// Unicode counts them as printable: the Hangul fillers, and the empty Braille pattern.
+const BLANK_LETTERS: [char; 5] = ['\u{115f}', '\u{1160}', '\u{3164}', '\u{ffa0}', '\u{2800}'];
+
 /// Displays bytes as one argument of a command.
 pub(crate) struct Shown<'a> {
     start: &'a [u8],
@@ -30,7 +33,7 @@ impl Shown<'_> {
 
 impl fmt::Display for Shown<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_plain = |text: &str| is_visible(text) && !text.contains([' ', '"', '\'', '\\']);
+        let is_plain = |text: &str| is_visible(text) && !text.contains([' ', '"', '\'', '\\', '…']);
         match str::from_utf8(self.start) {
             Ok(text) if !text.is_empty() && is_plain(text) => formatter.write_str(text)?,
             _ => write!(formatter, "{}", Quoted(self.start))?,
@@ -75,6 +78,7 @@ fn characters(text: &str) -> impl Iterator<Item = (char, bool)> {
         let is_mark = || String::from_iter(['a', character]).escape_debug().count() == 2;
         let is_visible = match character.is_ascii() {
             true => !character.is_ascii_control(),
+            false if BLANK_LETTERS.contains(&character) => false,
             false => character.escape_debug().len() == 1 || *may_combine && is_mark(),
         };
         *may_combine = is_visible && !character.is_ascii();
@@ -96,12 +100,14 @@ mod tests {
         {
             assert_eq!(shown(text.as_bytes()), text);
         }
+        assert_eq!(shown("…(+5)".as_bytes()), r#""…(+5)""#, "it is no marker of omitted text");
         assert_eq!(shown(b"\0*"), r#""\x00*""#);
         assert_eq!([shown(b"\xff"), shown(br"\xff")], [r#""\xff""#, r#""\\xff""#]);
         assert_eq!(shown(b"Z\xc3\xbc\xc3"), r#""Zü\xc3""#);
-        for hidden in
-            ['\u{85}', '\u{a0}', '\u{200b}', '\u{2028}', '\u{202e}', '\u{feff}', '\u{308}']
-        {
+        for hidden in [
+            '\u{85}', '\u{a0}', '\u{200b}', '\u{2028}', '\u{202e}', '\u{feff}', '\u{308}',
+            '\u{3164}',
+        ] {
             assert!(shown(format!("u{hidden}").as_bytes()).is_ascii(), "{hidden:?}");
         }
     }

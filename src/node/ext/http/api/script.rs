@@ -44,7 +44,9 @@ impl Script {
             match name.as_str() {
                 "MULTI" => is_in_transaction = true,
                 "WATCH" => is_watching = true,
-                "UNWATCH" if !is_watching => return Err(WHOLE_TRANSACTION.to_owned()),
+                "UNWATCH" if !is_watching && !is_in_transaction => {
+                    return Err(WHOLE_TRANSACTION.to_owned());
+                }
                 "UNWATCH" => is_watching = false,
                 "EXEC" | "DISCARD" => (is_in_transaction, is_watching) = (false, false),
                 _ => {}
@@ -111,6 +113,7 @@ mod tests {
         let queued = "+OK\n+OK\n+QUEUED\n+QUEUED\n";
         let cases = [
             ("GET a", "+OK\n".to_owned(), None),
+            ("MULTI\nUNWATCH\nEXEC", "+OK\n+QUEUED\n*1\n+OK\n".to_owned(), None),
             ("SELECT 1\nSELECT 2", "+OK\n-NOPERM\n".to_owned(), Some(1)),
             (transaction, format!("{queued}*2\n+OK\n-ERR\n"), Some(2)),
             (transaction, format!("{queued}_\n"), Some(1)),
