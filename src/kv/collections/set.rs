@@ -34,15 +34,16 @@ impl Set {
     /// A set with more members is never packed, so the order of their insertion does not matter.
     pub(in crate::kv) const PACKED_LEN_MAX: usize = PACKED_SET_INTEGERS_MAX;
 
-    /// Like `insert` for each. The members must be distinct, and beyond [`Set::PACKED_LEN_MAX`] they
-    /// must be in the order of [`Set::with_orders`].
+    /// Like `insert` for each. The members must be distinct, and beyond [`Set::PACKED_LEN_MAX`]
+    /// they must be in the order of [`Set::with_orders`].
     pub(in crate::kv) fn of_distinct(members: &[Member<'_>]) -> Set {
         if members.len() <= Set::PACKED_LEN_MAX {
             let mut set = Set::default();
             members.iter().for_each(|member| _ = set.insert(member));
             return set;
         }
-        let (mut tree, mut sum) = (Tree::builder(Set::LAYOUT), Sum::default());
+        let layout = Layout { has_orders: true, has_values: false };
+        let (mut tree, mut sum) = (Tree::builder(layout), Sum::default());
         for member in members {
             let mut long = None;
             let entry = named(Text::new(member, INLINE_BYTES_MAX, &mut long), Text::EMPTY);
@@ -51,8 +52,6 @@ impl Set {
         }
         Set { table: Table(Sequence::of_tree(tree.finish(), sum)), is_binary: false }
     }
-
-    const LAYOUT: Layout = Layout { has_orders: true, has_values: false };
 
     pub(in crate::kv) fn len(&self) -> usize {
         self.table.0.len()
