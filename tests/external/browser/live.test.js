@@ -125,6 +125,7 @@ test('a secure cluster shows nothing before a login, and only while it is valid'
     await cluster.send(1, 'ACL SETUSER intern on >second +status');
     await cluster.send(1, 'SET salary 98765');
     await logIn('boss', 'first');
+    await verdict.waitFor();
     const input = page.getByRole('textbox', { name: 'Command' });
     await input.fill('GET salary');
     await input.press('Enter');
