@@ -24,6 +24,9 @@ pub(super) const ELEMENT_BYTES: usize = 48;
 /// The reply to a read copies values up to this length, and shares longer ones with the store.
 pub(in crate::kv) const READ_COPY_BYTES_MAX: usize = 512;
 
+/// A longer list of replies grows only as its items are charged for.
+const PREALLOCATED_ITEMS_MAX: usize = 128;
+
 /// The charges are estimates: they miss the spare capacity of a list of replies, for example. So
 /// this fraction of an entry's memory is held back.
 const MARGIN_DIVISOR: u64 = 16;
@@ -189,7 +192,7 @@ impl Budget {
     }
 
     /// Charges for taking a step this many times.
-    #[inline]
+    #[inline(always)]
     pub(in crate::kv) fn charge(&self, step: Step, count: usize) -> Result<(), Failure> {
         if self.memory.is_none() || count == 0 {
             return Ok(());
@@ -370,15 +373,21 @@ impl Budget {
     }
 
     /// A stored string as an item of the reply, charged for.
+    #[inline]
     pub(in crate::kv) fn value<'a>(&self, value: impl Into<Member<'a>>) -> Result<Reply, Failure> {
         let value = value.into();
+        let slice = value.as_slice();
+        self.charge_value(slice.len(), matches!(slice, Slice::Packed(_)))?;
+        Ok(Reply::Value(slice.to_bytes()))
+    }
+
+    fn charge_value(&self, bytes: usize, is_copied: bool) -> Result<(), Failure> {
         self.visit(1)?;
-        self.reply_value(1, value.len())?;
-        let bytes = value.to_bytes();
-        if bytes.len() > READ_COPY_BYTES_MAX && self.is_read() && bytes.as_ptr() != value.as_ptr() {
-            self.keep(bytes.len())?;
+        self.reply_value(1, bytes)?;
+        if bytes > READ_COPY_BYTES_MAX && self.is_read() && is_copied {
+            self.keep(bytes)?;
         }
-        Ok(Reply::Value(bytes))
+        Ok(())
     }
 
     /// Like `value`, with `Nothing` for an absent one.
@@ -391,7 +400,12 @@ impl Budget {
         &self,
         values: impl IntoIterator<Item = impl Into<Member<'a>>>,
     ) -> Result<Vec<Reply>, Failure> {
-        values.into_iter().map(|value| self.value(value)).collect()
+        let values = values.into_iter();
+        let mut replies = Vec::with_capacity(values.size_hint().0.min(PREALLOCATED_ITEMS_MAX));
+        for value in values {
+            replies.push(self.value(value)?);
+        }
+        Ok(replies)
     }
 
     /// Like `values`, for fields and their values. Pairing a list afterwards would copy it, and the
@@ -400,6 +414,10 @@ impl Budget {
         &self,
         pairs: impl Iterator<Item = (Slice<'a>, Slice<'a>)>,
     ) -> Result<Vec<[Reply; 2]>, Failure> {
-        pairs.map(|(field, value)| Ok([self.value(field)?, self.value(value)?])).collect()
+        let mut replies = Vec::with_capacity(pairs.size_hint().0.min(PREALLOCATED_ITEMS_MAX));
+        for (field, value) in pairs {
+            replies.push([self.value(field)?, self.value(value)?]);
+        }
+        Ok(replies)
     }
 }
