@@ -11,7 +11,7 @@ use super::partition_point;
 use super::sequence::{Entry, INLINE_BYTES_MAX, Layout, Sequence, Text, Tree, digest};
 use super::table::{Table, entry_hash, name_order, named};
 use crate::config::limits::{PACKED_SET_INTEGERS_MAX, PACKED_SET_MEMBERS_MAX};
-use crate::kv::bytes::{Bytes, Slice, parse_integer};
+use crate::kv::bytes::{Slice, parse_integer};
 use crate::kv::digest::Sum;
 
 /// The length of `i64::MIN` as text.
@@ -127,6 +127,20 @@ impl Set {
         self.table.scan(cursor).map(|entry| (entry.order, self.member(entry)))
     }
 
+    /// Like `scan` from the start, until `visit` returns false. It lends each member, because
+    /// moving one out of an iterator takes longer than comparing it.
+    pub(in crate::kv) fn scan_while<'a, E>(
+        &'a self,
+        mut visit: impl FnMut(u64, &Member<'a>) -> Result<bool, E>,
+    ) -> Result<(), E> {
+        for entry in self.table.scan(0) {
+            if !visit(entry.order, &self.member(entry))? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// See [`Table::find`].
     fn find(&self, member: &[u8]) -> (usize, Option<Entry<'_>>) {
         if !self.is_binary {
@@ -139,6 +153,7 @@ impl Set {
         (position, exists.then(|| self.table.0.nth(position)))
     }
 
+    #[inline]
     fn member<'a>(&self, entry: Entry<'a>) -> Member<'a> {
         match self.is_binary {
             true => Member::of_integer(decode_integer(entry.name.get())),
@@ -177,10 +192,6 @@ impl Member<'_> {
     /// See [`Set::with_orders`].
     pub(in crate::kv) fn order(&self) -> u64 {
         name_order(digest(self))
-    }
-
-    pub(in crate::kv) fn to_bytes(self) -> Bytes {
-        self.as_slice().to_bytes()
     }
 }
 

@@ -259,12 +259,12 @@ fn select<'a>(
 ) -> Members<'a> {
     let mut selected = Vec::new();
     let mut others: Vec<_> = others.iter().map(|other| other.contains_each(set)).collect();
-    for (cursor, member) in set.scan(0) {
+    set.scan_while(|cursor, member| {
         let mut agreeing = 0;
         for other_contains in &mut others {
             budget.charge(Step::LookUp, 1)?;
             budget.charge(Step::CopyBlock, member.len() / BLOCK_BYTES)?;
-            if other_contains(cursor, &member) != contains {
+            if other_contains(cursor, member) != contains {
                 break;
             }
             agreeing += 1;
@@ -272,11 +272,11 @@ fn select<'a>(
         budget.visit(1 + agreeing)?;
         budget.charge(Step::Collect, usize::from(agreeing == others.len()))?;
         budget.process(member.len().saturating_mul(others.len().min(1 + agreeing)))?;
-        selected.extend((agreeing == others.len()).then_some(member));
-        if selected.len() == limit {
-            break;
+        if agreeing == others.len() {
+            selected.push(*member);
         }
-    }
+        Ok::<_, Failure>(selected.len() != limit)
+    })?;
     Ok(selected)
 }
 

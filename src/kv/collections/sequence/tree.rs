@@ -142,10 +142,10 @@ impl Tree {
             match rest.orders {
                 [first, second, ..] if first == second => self.search(order, name).1.is_some(),
                 [first, ..] if *first == order => {
-                    let mut after = rest;
-                    let is_found = after.pop_front().is_some_and(|entry| entry.name.get() == name);
-                    if is_found {
-                        rest = after;
+                    let is_found = rest.pop_front().is_some_and(|entry| entry.name.get() == name);
+                    if !is_found {
+                        // The next key may have the same order, and be the entry just removed.
+                        rest = Entries::default();
                     }
                     is_found
                 }
