@@ -23,12 +23,12 @@ pub(super) fn for_script(reply: &Reply, resp: Resp) -> RespValue {
         (Reply::Ok, _) => RespValue::Status(b"OK".into()),
         (Reply::Nothing | Reply::NullList, _) => RespValue::Null,
         (Reply::Integer(number), _) => RespValue::Integer(*number),
-        (Reply::Value(value), _) => RespValue::Bulk(value.to_vec()),
+        (Reply::Value(value), _) => RespValue::Bulk(value.clone()),
         (Reply::Text(text), _) => RespValue::Status((*text).into()),
         (Reply::Verbatim(it), Resp::Three) if let Some(&format) = it.format.first_chunk() => {
             RespValue::Verbatim { format, text: it.text.to_vec() }
         }
-        (Reply::Verbatim(it), _) => RespValue::Bulk(it.text.to_vec()),
+        (Reply::Verbatim(it), _) => RespValue::Bulk(it.text.clone()),
         (Reply::Double(_), _) => double(reply, resp),
         (Reply::Error(error), _) => RespValue::Error(error_text(error)),
         (Reply::Set(_), Resp::Three) => RespValue::Set(items()),
@@ -62,7 +62,7 @@ fn double(number: &Reply, resp: Resp) -> RespValue {
     };
     match resp {
         Resp::Three if let Some(number) = parse_double(text) => RespValue::Double(number),
-        _ => RespValue::Bulk(text.to_vec()),
+        _ => RespValue::Bulk(text.clone()),
     }
 }
 
@@ -79,7 +79,7 @@ fn nested_reply(result: RespValue, depth_left: usize) -> Reply {
         }
         RespValue::Null => Reply::Nothing,
         RespValue::Integer(number) => Reply::Integer(number),
-        RespValue::Bulk(bytes) => Reply::Value(bytes.into()),
+        RespValue::Bulk(bytes) => Reply::Value(bytes),
         RespValue::Status(text) if text == b"OK" => Reply::Ok,
         RespValue::Status(text) => Reply::Status(one_line(text)),
         RespValue::Error(text) => error(text),

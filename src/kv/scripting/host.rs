@@ -210,12 +210,15 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let mut written = None;
         if parsed.spec.writes {
             self.admit_write(&parsed)?;
+            let keys = parsed.action.keys();
             if self.budget().has_prices() {
-                written = Some(self.charge_before_write(database, &parsed, words, bytes)?);
+                let write = cost::charge_write(self.budget(), &parsed, words, bytes)?;
+                self.charge_before_write(database, write, &keys)?;
+                written = Some((write, Vec::from_iter(keys.iter().copied().cloned())));
             } else if parsed.action.needs_space() {
                 self.execution.charge_created(words.len(), bytes)?;
             }
-            self.save(database, &parsed)?;
+            self.save(database, parsed.spec, &keys)?;
         }
         if let Action::Call(call) = &mut parsed.action {
             call.adapt_sort_to_script(self.databases.get(database));
@@ -238,19 +241,15 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         Ok(outcome)
     }
 
-    /// Returns what the write does, and to which keys.
     fn charge_before_write(
         &mut self,
         database: Database,
-        parsed: &ScriptCommand,
-        words: &[Bytes],
-        bytes: usize,
-    ) -> Result<(Write, Vec<Bytes>), Exceeded> {
+        write: Write,
+        keys: &[&Bytes],
+    ) -> Result<(), Exceeded> {
         let (budget, store) = (self.execution.budget(), self.databases.get(database));
-        let write = cost::charge_write(budget, parsed, words, bytes)?;
         self.footprint.count_arguments(write);
-        let keys: Vec<Bytes> = parsed.action.keys().into_iter().cloned().collect();
-        for key in &keys {
+        for key in keys {
             budget.visit(cost::KEY_WORK)?;
             let value = store.find(key).map(|found| found.value);
             if let Some(bytes) = self.footprint.before(store, database, key, value) {
@@ -264,7 +263,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
                 budget.keep(Footprint::notification_bytes(key))?;
             }
         }
-        Ok((write, keys))
+        Ok(())
     }
 
     /// Lets the charges follow any data that a write has moved out of its first key.
@@ -365,16 +364,16 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
     }
 
     /// Saves what a write may change. A message changes nothing but the entry's events.
-    fn save(&mut self, database: Database, parsed: &ScriptCommand) -> Result<(), Exceeded> {
-        if !parsed.spec.is_in(AclCategory::Write) {
+    fn save(&mut self, database: Database, spec: &Spec, keys: &[&Bytes]) -> Result<(), Exceeded> {
+        if !spec.is_in(AclCategory::Write) {
             return Ok(());
         }
-        let (checkpoint, keys) = (&mut self.progress.checkpoint, parsed.action.keys());
-        if keys.is_empty() || parsed.spec.has(Flag::CrossesDatabases) {
+        let checkpoint = &mut self.progress.checkpoint;
+        if keys.is_empty() || spec.has(Flag::CrossesDatabases) {
             self.execution.charge_work(DATABASE_WORK, 0)?;
             checkpoint.save_all(self.databases);
         } else {
-            keys.into_iter().for_each(|key| checkpoint.save_key(self.databases, database, key));
+            keys.iter().for_each(|key| checkpoint.save_key(self.databases, database, key));
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use crate::kv::redis_version::RedisVersion;
 pub(crate) enum RespValue {
     Null,
     Integer(i64),
-    Bulk(Vec<u8>),
+    Bulk(Bytes),
     Status(Vec<u8>),
     /// With its code, without the minus sign.
     Error(Vec<u8>),
@@ -32,9 +32,8 @@ impl RespValue {
     pub(super) fn bytes(&self) -> usize {
         use RespValue::{Array, BigNumber, Bulk, Error, Map, Set, Status, Verbatim};
         let contents = match self {
-            Bulk(text) | Status(text) | Error(text) | BigNumber(text) | Verbatim { text, .. } => {
-                text.len()
-            }
+            Bulk(text) => text.len(),
+            Status(text) | Error(text) | BigNumber(text) | Verbatim { text, .. } => text.len(),
             Array(items) | Set(items) => items.iter().map(RespValue::bytes).sum(),
             Map(pairs) => pairs.iter().map(|(name, value)| name.bytes() + value.bytes()).sum(),
             _ => 0,

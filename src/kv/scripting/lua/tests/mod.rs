@@ -73,9 +73,8 @@ impl Counter {
 
 fn render(reply: &RespValue) -> String {
     match reply {
-        RespValue::Bulk(text) | RespValue::Error(text) => {
-            String::from_utf8_lossy(text).into_owned()
-        }
+        RespValue::Bulk(text) => String::from_utf8_lossy(text).into_owned(),
+        RespValue::Error(text) => String::from_utf8_lossy(text).into_owned(),
         RespValue::Integer(integer) => integer.to_string(),
         RespValue::Array(items) => items.iter().map(render).collect::<Vec<_>>().join(" "),
         other => format!("{other:?}"),

@@ -116,9 +116,9 @@ impl Converter<'_> {
         meter::charge_light(self.lua, cost::copy(bytes))
     }
 
-    fn copy(&mut self, bytes: &[u8]) -> Result<Vec<u8>> {
+    fn copy<'b, T: From<&'b [u8]>>(&mut self, bytes: &'b [u8]) -> Result<T> {
         self.grow(bytes.len())?;
-        Ok(bytes.to_vec())
+        Ok(bytes.into())
     }
 
     /// A line end within a status or an error would start another reply.

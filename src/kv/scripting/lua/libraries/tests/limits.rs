@@ -56,7 +56,7 @@ fn work_within_a_library_function_is_charged() {
 fn a_huge_string_is_refused_before_it_is_allocated() {
     assert_eq!(run("return long:rep(2^31 - 1)"), Err(Limit::Memory));
     assert_eq!(run("return struct.size('c2147483647')"), Ok(RespValue::Integer(i32::MAX.into())));
-    assert_eq!(run("return (''):rep(2^31 - 1)"), Ok(RespValue::Bulk(Vec::new())));
+    assert_eq!(run("return (''):rep(2^31 - 1)"), Ok(RespValue::Bulk("".into())));
 }
 
 #[test]
