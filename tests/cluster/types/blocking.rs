@@ -289,3 +289,17 @@ fn a_waiting_client_gets_what_a_pipeline_adds_and_then_removes() {
         assert!(reply(&mut waiter).contains("done"), "{first}, {second}");
     }
 }
+
+/// Each wait costs the pipeline a commit.
+#[test]
+fn a_pipeline_does_not_wait_for_clients_that_block_after_it_was_read() {
+    const PAIRS: usize = 200;
+    let cluster = Cluster::start(1);
+    let mut producer = operator(&cluster, 1);
+    let mut workers = [(); 8].map(|()| open(&cluster, 1, Protocol::Line));
+    workers.iter_mut().for_each(|worker| worker.send(&"BRPOP k 0\n".repeat(PAIRS)));
+    wait_for_blocked(&mut producer, 8);
+    producer.send(&"LPUSH k job\nDEL k\n".repeat(PAIRS));
+    let taken = (0..2 * PAIRS).filter(|_| producer.line() == ":0").count();
+    assert!((1..PAIRS / 4).contains(&taken), "the workers took {taken} jobs");
+}

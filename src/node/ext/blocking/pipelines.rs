@@ -4,14 +4,17 @@
 //! pipeline would be ahead of it in the log. In Redis the waiter comes first. So a request that may
 //! remove such an element is held back until the push is answered, which follows the attempt.
 //!
+//! As in Redis, only the clients count that were waiting when the push was read. Otherwise workers
+//! that block again at once would make a long pipeline wait for a commit after every push.
+//!
 //! A script is never held back. Nobody knows what it removes, and job queues pipeline thousands.
 
-use std::collections::hash_map::Entry;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Release};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use foldhash::{HashMap, HashSet};
+use foldhash::HashSet;
 use parking_lot::RwLock;
 
 use crate::kv::commands::{Flag, Removal};
@@ -26,44 +29,41 @@ const WORDS_MAX: usize = 1024;
 /// themselves, whose lock comes before its own.
 #[derive(Default)]
 pub struct WaitedKeys {
-    /// The number of clients, by the hash of a key. No other lock is taken while this one is held.
-    counts: RwLock<HashMap<u32, usize>>,
+    /// The hash of each key, and the number of its registration. No other lock is taken while this
+    /// one is held.
+    keys: RwLock<BTreeSet<(u32, u64)>>,
+    next_number: AtomicU64,
     has_any: AtomicBool,
 }
 
 /// The keys of one blocking command. They count from `register` until this is dropped.
 pub struct Registration {
     hashes: Vec<u32>,
-    table: Option<Arc<WaitedKeys>>,
+    place: Option<(Arc<WaitedKeys>, u64)>,
 }
 
 impl Registration {
     pub fn of<'a>(keys: impl Iterator<Item = &'a [u8]>) -> Registration {
-        Registration { hashes: keys.map(crc32fast::hash).collect(), table: None }
+        Registration { hashes: keys.map(crc32fast::hash).collect(), place: None }
     }
 
     pub fn register(&mut self, table: &Arc<WaitedKeys>) {
-        if self.table.replace(Arc::clone(table)).is_none() {
-            let mut counts = table.counts.write();
-            self.hashes.iter().for_each(|hash| *counts.entry(*hash).or_default() += 1);
-            table.has_any.store(!counts.is_empty(), Release);
+        if self.place.is_none() {
+            let mut keys = table.keys.write();
+            let number = table.next_number.fetch_add(1, Release);
+            keys.extend(self.hashes.iter().map(|hash| (*hash, number)));
+            table.has_any.store(!keys.is_empty(), Release);
+            self.place = Some((Arc::clone(table), number));
         }
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let Some(table) = &self.table else { return };
-        let mut counts = table.counts.write();
-        for hash in &self.hashes {
-            if let Entry::Occupied(mut count) = counts.entry(*hash) {
-                *count.get_mut() -= 1;
-                if *count.get() == 0 {
-                    count.remove();
-                }
-            }
-        }
-        table.has_any.store(!counts.is_empty(), Release);
+        let Some((table, number)) = &self.place else { return };
+        let mut keys = table.keys.write();
+        self.hashes.iter().for_each(|hash| _ = keys.remove(&(*hash, *number)));
+        table.has_any.store(!keys.is_empty(), Release);
     }
 }
 
@@ -71,7 +71,9 @@ impl Drop for Registration {
 #[derive(Default)]
 pub struct Pushes {
     waited: Arc<WaitedKeys>,
-    /// The slot of the last.
+    /// The registrations with lower numbers were made before the connection's last input.
+    earlier_waiters: u64,
+    /// The slot of the last write.
     last: Option<Slot>,
     /// The hashes of their keys, and of their other arguments.
     keys: HashSet<u32>,
@@ -83,6 +85,10 @@ pub struct Pushes {
 impl Pushes {
     pub fn new(waited: &Arc<WaitedKeys>) -> Pushes {
         Pushes { waited: Arc::clone(waited), ..Pushes::default() }
+    }
+
+    pub fn observe_input(&mut self) {
+        self.earlier_waiters = self.waited.next_number.load(Acquire);
     }
 
     #[inline]
@@ -102,7 +108,8 @@ impl Pushes {
             let (keys, words) = action.additions();
             let is_entry = matches!(action, Action::Call(it) if it.spec().has(Flag::AddsEntry));
             for hash in keys.map(|key| crc32fast::hash(key)) {
-                if self.waited.counts.read().contains_key(&hash) {
+                let earlier = (hash, 0)..(hash, self.earlier_waiters);
+                if self.waited.keys.read().range(earlier).next().is_some() {
                     self.last = Some(replies.next_slot());
                     self.keys.insert(hash);
                     let free = WORDS_MAX.saturating_sub(self.words.len());
