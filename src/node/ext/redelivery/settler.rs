@@ -23,6 +23,11 @@ use crate::server::{Server, Unhealthy};
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
+/// A check visits every held pop, and new pops wait for it. So with many unread pops, the pause is
+/// this many times as long as the check. Several checks must still fit into [`BACKUP_WAIT_MAX`].
+const PAUSE_PER_CHECK: u32 = 20;
+const INTERVAL_MAX: Duration = Duration::from_millis(250);
+
 /// A client that sends nothing for this long after a reply has arrived is working on its job.
 const SILENCE: Duration = Duration::from_millis(100);
 
@@ -34,10 +39,12 @@ const STRICT_SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
 const BACKUP_WAIT_MAX: Duration = Duration::from_secs(2);
 
 pub fn run(node: &Node) {
-    let mut settler = Settler::default();
+    let (mut settler, mut pause) = (Settler::default(), INTERVAL);
     loop {
-        thread::sleep(INTERVAL);
+        thread::sleep(pause);
+        let start = Instant::now();
         let (_, settlements) = settler.check(node);
+        pause = (PAUSE_PER_CHECK * start.elapsed()).clamp(INTERVAL, INTERVAL_MAX);
         if node.has_leader() {
             settlements.into_iter().for_each(|settlement| propose(node, settlement));
         }
