@@ -16,10 +16,13 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::since;
 use crate::kv::digest::{Digest, Kind, Sum};
 
-/// Discarding an element rebuilds its request, and one entry may discard thousands. So a write that
-/// names an element reaches only the requests that hold at most this many. Nor does a deletion
-/// reach a transaction with more pops from other keys. Part of the log format.
-const EDITED_ELEMENTS_MAX: usize = 100;
+/// A write that names an element reaches only the requests that hold at most this many. Each of
+/// their elements is indexed, which takes longer than popping it. Part of the log format.
+const EDITED_ELEMENTS_MAX: usize = 16;
+
+/// Discarding an element rebuilds its request, and one entry may discard thousands. So a deletion
+/// does not reach a transaction with more pops from other keys. Part of the log format.
+const OTHER_POPS_MAX: usize = 100;
 
 /// A write that removes a range examines the held elements only if its key has at most this many.
 const EXAMINED_ELEMENTS_MAX: usize = 256;
@@ -234,7 +237,7 @@ impl HeldPops {
 
     pub(in crate::kv) fn discard_all(&mut self, key: &[u8]) {
         for id in BTreeSet::from_iter(self.candidates(key, None)) {
-            if self.get(id).filter(|pop| pop.key() != key).nth(EDITED_ELEMENTS_MAX).is_none() {
+            if self.get(id).filter(|pop| pop.key() != key).nth(OTHER_POPS_MAX).is_none() {
                 self.discard(id, key, |_, _| true);
             }
         }

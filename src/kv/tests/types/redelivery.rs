@@ -108,6 +108,16 @@ fn the_members_of_a_set_return_unless_they_were_removed() {
     client.check("SREM s a => :0 \n SETTLEPOPS RETURN 1 1 1 => [:1 :0] \n SPOP s => b");
 }
 
+#[test]
+fn a_removal_reaches_a_batch_of_up_to_16_members() {
+    for (count, returned) in [(16, 15), (17, 17)] {
+        let mut client = Client::new();
+        (0..count).for_each(|it| client.check(&format!("SADD s m{it}")));
+        client.pop(1, &format!("SPOP s {count}"));
+        client.check(&format!("SREM s m0 \n SETTLEPOPS RETURN 1 1 1 => [:{returned} :0]"));
+    }
+}
+
 /// Each would take thousands of steps if it examined all held elements.
 #[test]
 fn removals_beside_many_held_elements_fit_into_one_entry() {
