@@ -424,8 +424,8 @@ fn log_membership(config: &ServerConfig, members: &Membership) {
     let others = config.members.iter().filter(|it| it.id != config.id).map(|it| ServerId(it.id));
     for other in others.filter(|other| !members.contains(*other)) {
         log::info!(
-            "{other} has an address but no vote: to let it join, run `raft-server member add {}`, \
-             and start it with an empty directory and `serve --join`",
+            "{other} has an address but no vote. Unless it is a read replica, run `raft-server \
+             member add {}`, and start it with an empty directory and `serve --join`",
             place(other.0)
         );
     }

@@ -168,7 +168,7 @@ pub(crate) fn unreleased_version(path: &Path, cluster_version: u32) -> Directory
         directory: path.to_path_buf(),
         what: "data of cluster version",
         recorded: cluster_version.to_string(),
-        configured: "1, 6, 7 or 8".to_owned(),
+        configured: "1, or 6 and above".to_owned(),
         advice: "a development build wrote it, and nothing was changed. To convert it, run \
                  raft-server 0.1.1 on all servers until `raft-server status` shows cluster version \
                  6, send RAFT SNAPSHOT to each server, wait for the new file in its snapshots/, \

@@ -95,7 +95,8 @@ pub enum Refusal {
     /// The peer has failed the proof.
     #[error(
         "the cluster has a password, and one of the two servers does not know it, or is of another \
-         cluster. A server without data needs the current password in [auth] password_file"
+         cluster. A server that has no data, or has missed the upgrade to cluster version 9, needs \
+         the current password in [auth] password_file, and then a restart"
     )]
     Secret,
     /// The peer's report contradicts the `PeerHistory`; the text says how.

@@ -104,7 +104,7 @@ impl Cluster {
         self.wait_for_first_password();
         if self.running().len() == self.len() {
             let has_secret =
-                |id| self.log_text(id).contains("every server has the cluster's secret");
+                |id| self.log_text(id).contains("every voter has the cluster's secret");
             wait_for("the servers' secret", self.start_timeout(), || {
                 (1..=self.len()).all(has_secret).then_some(())
             });

@@ -77,7 +77,7 @@ fn run(node: &Node) {
         let change = match accounts.users.peer_secret() {
             _ if !is_committed || accounts.is_provisional => continue,
             Some(PeerSecret { is_demanded: true, .. }) => {
-                return log::info!("every server has the cluster's secret");
+                return log::info!("every voter has the cluster's secret");
             }
             _ if !may_propose => continue,
             None => UserChange::PeerSecret(Secret(passwords::random())),
