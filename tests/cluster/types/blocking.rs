@@ -290,9 +290,22 @@ fn a_waiting_client_gets_what_a_pipeline_adds_and_then_removes() {
     }
 }
 
+#[test]
+fn a_waiting_client_gets_what_a_pipeline_adds_behind_its_own_blocking_command() {
+    let cluster = Cluster::start(1);
+    let mut other = operator(&cluster, 1);
+    let [mut producer, mut waiter] = [(); 2].map(|()| open(&cluster, 1, Protocol::Line));
+    producer.send("BLPOP gate 0\nLPUSH k done\nDEL k\n");
+    wait_for_blocked(&mut other, 1);
+    waiter.send("BRPOP k 5\n");
+    wait_for_blocked(&mut other, 2);
+    assert_eq!(other.integer("LPUSH gate open"), 1);
+    assert!(reply(&mut waiter).contains("done"));
+}
+
 /// Each wait costs the pipeline a commit.
 #[test]
-fn a_pipeline_does_not_wait_for_clients_that_block_after_it_was_read() {
+fn a_pipeline_does_not_wait_for_the_same_workers_again_and_again() {
     const PAIRS: usize = 200;
     let cluster = Cluster::start(1);
     let mut producer = operator(&cluster, 1);

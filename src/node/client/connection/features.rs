@@ -114,9 +114,6 @@ impl Connection {
     /// The driver begins a turn, in which it may have received input.
     pub(super) fn on_turn(&mut self, has_input: bool) {
         self.ext.pubsub.is_publishing = false;
-        if has_input {
-            self.ext.blocking.observe_input();
-        }
         // What is read from a closed socket does not show that a reply has arrived.
         if has_input && self.ext.redelivery.has_in_transit() && !self.disconnect.is_client_gone {
             self.ext.redelivery.observe_input(&self.session);

@@ -80,6 +80,7 @@ impl Connection {
     pub(super) fn observe_input(&mut self, now: Instant) {
         self.pipeline.last_input = Some(now);
         self.pipeline.is_withholding = self.pipeline.refusal.is_some();
+        self.ext.blocking.observe_input();
     }
 
     /// Handles one request. If there is none, returns what the driver must do.

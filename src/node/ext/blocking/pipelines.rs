@@ -4,8 +4,9 @@
 //! pipeline would be ahead of it in the log. In Redis the waiter comes first. So a request that may
 //! remove such an element is held back until the push is answered, which follows the attempt.
 //!
-//! As in Redis, only the clients count that were waiting when the push was read. Otherwise workers
-//! that block again at once would make a long pipeline wait for a commit after every push.
+//! Redis executes all that it has read before a served worker can block again. So a client that
+//! blocks after a request was held back does not count until the pusher's next input. Otherwise a
+//! long pipeline would wait for a commit after every push.
 //!
 //! A script is never held back. Nobody knows what it removes, and job queues pipeline thousands.
 
@@ -71,8 +72,8 @@ impl Drop for Registration {
 #[derive(Default)]
 pub struct Pushes {
     waited: Arc<WaitedKeys>,
-    /// The registrations with lower numbers were made before the connection's last input.
-    earlier_waiters: u64,
+    /// The first registration after a request of the current input was held back.
+    first_ignored: Option<u64>,
     /// The slot of the last write.
     last: Option<Slot>,
     /// The hashes of their keys, and of their other arguments.
@@ -88,7 +89,7 @@ impl Pushes {
     }
 
     pub fn observe_input(&mut self) {
-        self.earlier_waiters = self.waited.next_number.load(Acquire);
+        self.first_ignored = None;
     }
 
     #[inline]
@@ -102,13 +103,14 @@ impl Pushes {
             (self.keys, self.words, self.elements) = Default::default();
         }
         if self.last.is_some() && statements.iter().any(|it| self.may_remove(&it.action)) {
+            self.first_ignored.get_or_insert_with(|| self.waited.next_number.load(Acquire));
             return true;
         }
         for action in statements.iter().map(|it| &it.action) {
             let (keys, words) = action.additions();
             let is_entry = matches!(action, Action::Call(it) if it.spec().has(Flag::AddsEntry));
             for hash in keys.map(|key| crc32fast::hash(key)) {
-                let earlier = (hash, 0)..(hash, self.earlier_waiters);
+                let earlier = (hash, 0)..(hash, self.first_ignored.unwrap_or(u64::MAX));
                 if self.waited.keys.read().range(earlier).next().is_some() {
                     self.last = Some(replies.next_slot());
                     self.keys.insert(hash);
