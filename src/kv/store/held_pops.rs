@@ -149,6 +149,10 @@ impl HeldPops {
         self.requests.get(&id).into_iter().flat_map(|request| request.iter())
     }
 
+    pub(crate) fn request_count(&self) -> usize {
+        self.requests.len()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.requests.is_empty()
     }

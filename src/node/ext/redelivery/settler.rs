@@ -23,9 +23,9 @@ use crate::server::{Server, Unhealthy};
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
-/// A check visits every held pop, and new pops wait for it. So with many unread pops, the pause is
-/// this many times as long as the check. Several checks must still fit into [`BACKUP_WAIT_MAX`].
-const PAUSE_PER_CHECK: u32 = 20;
+/// A check visits every held pop, and new pops wait for it. So it is rarer while many are held and
+/// none can be settled. Several checks must still fit into [`BACKUP_WAIT_MAX`].
+const INTERVAL_PER_POP: Duration = Duration::from_nanos(2500);
 const INTERVAL_MAX: Duration = Duration::from_millis(250);
 
 /// A client that sends nothing for this long after a reply has arrived is working on its job.
@@ -42,9 +42,12 @@ pub fn run(node: &Node) {
     let (mut settler, mut pause) = (Settler::default(), INTERVAL);
     loop {
         thread::sleep(pause);
-        let start = Instant::now();
-        let (_, settlements) = settler.check(node);
-        pause = (PAUSE_PER_CHECK * start.elapsed()).clamp(INTERVAL, INTERVAL_MAX);
+        let (held, settlements) = settler.check(node);
+        let count: usize = held.into_iter().map(|it| it.request_count()).sum();
+        pause = match settlements.is_empty() {
+            true => INTERVAL_PER_POP.mul_f64(count as f64).clamp(INTERVAL, INTERVAL_MAX),
+            false => INTERVAL,
+        };
         if node.has_leader() {
             settlements.into_iter().for_each(|settlement| propose(node, settlement));
         }
