@@ -68,7 +68,7 @@ Runs the named sections, or else those marked "$1". A name such as lint selects 
 --failed selects the sections that this script has failed or not reached, and not passed since.
 --changed selects its sections that the changes since the last release touch.
 Only a failure in lint stops the later groups. The logs are in $logs.
-Needs an otherwise idle Debian or Ubuntu, Rust with rustfmt and clippy, and Node.js 20 or later
+Needs an otherwise idle Debian or Ubuntu, Rust with rustfmt and clippy, and Node.js 26 or later
 with npm. It installs the rest. The numbers are the usual minutes on two cores.
 
 $SECTIONS

@@ -24,7 +24,7 @@ run_lint_scripts() {
     local skeleton=src/lab/course/scratch/handout/server.go
     install_packages shellcheck rubocop python3-venv redis-tools openssl golang-go
     [[ -x $python/pip ]] || python3 -m venv "$target/linters"
-    "$python/pip" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0 redis==8.1.0
+    "$python/pip" install --quiet --disable-pip-version-check ruff==0.17.9 mypy==2.5.0 redis==8.2.1
     tests/clients/run --install --only ioredis
 
     mapfile -t files < <({ git ls-files '*.sh'; git grep -l '^#!/.*sh$'; } | sort -u)
@@ -360,7 +360,8 @@ run_macos() {
         micromamba create --yes --prefix "$directory/rust" --channel conda-forge --no-deps \
             "rust=$version" "rust-std-$platform=$version" \
             "rust-std-$(rustc --print host-tuple)=$version"
-    PATH=$directory/rust/bin:$PATH "${check[@]}" --target-dir "$directory"
+    # The newest library for macOS there is older than the Rust that the project requires.
+    PATH=$directory/rust/bin:$PATH "${check[@]}" --ignore-rust-version --target-dir "$directory"
 }
 
 # ---- speed ----

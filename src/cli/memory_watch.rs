@@ -42,7 +42,7 @@ impl MemoryWatch {
                          it loads all keys, as a server does: run it again with more memory",
                         limit_bytes >> 20
                     );
-                    Failure::new(FAILED, text).report();
+                    _ = Failure::new(FAILED, text).report();
                     process::exit(FAILED);
                 }
             }

@@ -150,6 +150,6 @@ mod tests {
         assert!(deadlines.is_sorted());
         assert_eq!(deadlines.map(u64::from), numbers);
         assert_eq!(numbers.map(StoredDeadline::from), deadlines);
-        assert_eq!(postcard::to_stdvec(&deadlines), postcard::to_stdvec(&numbers));
+        assert_eq!(postcard::to_vec(&deadlines), postcard::to_vec(&numbers));
     }
 }

@@ -330,9 +330,9 @@ impl ClusterState {
     pub(super) fn hash(&self) -> u64 {
         let budgets = &self.member_budgets;
         let bytes = match budgets.smallest_limits() {
-            Some(_) => postcard::to_stdvec(&(self, MemberLimits(budgets.clone()))),
-            None if budgets.is_empty() => postcard::to_stdvec(self),
-            None => postcard::to_stdvec(&(self, budgets)),
+            Some(_) => postcard::to_vec(&(self, MemberLimits(budgets.clone()))),
+            None if budgets.is_empty() => postcard::to_vec(self),
+            None => postcard::to_vec(&(self, budgets)),
         };
         let bytes = bytes.expect("writing to memory cannot fail");
         let digest = Digest::of(Kind::Cluster).bytes(&bytes);

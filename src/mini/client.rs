@@ -78,7 +78,7 @@ fn with_usage<M: StateMachine>(name: &str, mut error: Reply) -> Reply {
 
 /// Proposes a write, and waits until the applier has executed it.
 fn write<M: StateMachine>(node: &Node<M>, command: &M::Write) -> Reply {
-    let bytes = postcard::to_stdvec(command).expect("a command can be serialized");
+    let bytes = postcard::to_vec(command).expect("a command can be serialized");
     let (client, reply) = bounded(1);
     let proposed = node.update(|state| {
         let log = state.raft.log();

@@ -32,7 +32,7 @@ pub fn run<M: StateMachine>(node: &Node<M>, mut file: LogFile) {
             continue;
         };
         let batch = Batch { hard_state: write.hard_state, entries: write.entries };
-        let record = postcard::to_stdvec(&batch).expect("a batch can be serialized");
+        let record = postcard::to_vec(&batch).expect("a batch can be serialized");
         if let Err(error) = file.append_and_sync(&record) {
             // After a failed fsync the kernel may have dropped the data, and a second fsync could
             // succeed without writing it. Recovery writes the record again, or removes it.

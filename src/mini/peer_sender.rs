@@ -68,7 +68,7 @@ fn connect_and_send<M: StateMachine>(
 }
 
 fn write_frame(mut stream: &TcpStream, value: &impl Serialize) -> io::Result<()> {
-    let body = postcard::to_stdvec(value).map_err(io::Error::other)?;
+    let body = postcard::to_vec(value).map_err(io::Error::other)?;
     let length = u32::try_from(body.len()).map_err(io::Error::other)?;
     stream.write_all(&[&length.to_le_bytes()[..], &body].concat())
 }

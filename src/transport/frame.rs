@@ -74,7 +74,8 @@ impl Fragment<'_> {
         let start = buffer.len();
         buffer.extend_from_slice(&[0; HEADER_BYTES]);
         let payload = (MessageBatch::default(), FRAGMENT_TAG, self.total_bytes, self.offset);
-        postcard::to_io(&payload, &mut *buffer).expect("writing to memory cannot fail");
+        postcard::serialize_with_flavor(&payload, &mut *buffer)
+            .expect("writing to memory cannot fail");
         buffer.extend_from_slice(self.bytes);
         let (header, payload) = buffer[start..].split_at_mut(HEADER_BYTES);
         write_header(header, payload);
@@ -105,7 +106,7 @@ impl MessageBatch {
         }
         let start = buffer.len();
         buffer.extend_from_slice(&[0; HEADER_BYTES]);
-        postcard::to_io(self, &mut *buffer).expect("writing to memory cannot fail");
+        postcard::serialize_with_flavor(self, &mut *buffer).expect("writing to memory cannot fail");
         let (header, payload) = buffer[start..].split_at_mut(HEADER_BYTES);
         if payload.len() > FRAME_BYTES_MAX {
             let bytes = payload.len();
@@ -232,7 +233,7 @@ fn read_u32(bytes: &[u8]) -> u32 {
 
 /// Encodes a message that travels outside a frame.
 pub(crate) fn to_bytes(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("writing to memory cannot fail")
+    postcard::to_vec(value).expect("writing to memory cannot fail")
 }
 
 #[cfg(test)]

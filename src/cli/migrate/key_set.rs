@@ -58,7 +58,7 @@ impl Default for KeySet {
 }
 
 fn new_chunk(previous: Option<Place>) -> Vec<u8> {
-    postcard::to_stdvec(&previous).expect("a place can be encoded")
+    postcard::to_vec(&previous).expect("a place can be encoded")
 }
 
 impl KeySet {
@@ -108,7 +108,7 @@ impl KeySet {
         mut visit: impl FnMut(Record, &[u8]) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let failed = |error| self.file.failed("reading", error);
-        let malformed = |error: postcard::Error| failed(io::Error::other(error));
+        let malformed = |_| failed(io::Error::other("a record cannot be decoded"));
         let mut chunk = self.newest[partition].clone();
         loop {
             let (previous, mut rest) = postcard::take_from_bytes(&chunk).map_err(malformed)?;

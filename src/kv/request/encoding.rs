@@ -184,7 +184,7 @@ fn encode_body(revision: u64, body: &impl Serialize) -> ByteView {
         _ => postcard::to_slice(&(REVISION_TAG, revision), &mut prefix).expect("a u64 fits"),
     };
     let start = HEADER_BYTES + prefix.len();
-    let size = postcard::experimental::serialized_size(body).expect("measuring cannot fail");
+    let size = postcard::serialized_size(body).expect("measuring cannot fail");
     // Allocate the exact size, because the bytes stay in memory as long as the log entry.
     let mut bytes = ByteView::with_size(start + size);
     let mut buffer = bytes.get_mut().expect("the buffer is not shared yet");

@@ -168,7 +168,7 @@ impl Roster {
     }
 
     pub(super) fn hash(&self) -> u64 {
-        let bytes = postcard::to_stdvec(&*self.records).expect("writing to memory cannot fail");
+        let bytes = postcard::to_vec(&*self.records).expect("writing to memory cannot fail");
         Digest::of(Kind::Roster).number(self.revision).bytes(&bytes).value()
     }
 

@@ -28,14 +28,15 @@ pub fn write<E>(
 ) -> Result<(), E> {
     let mut buffer = Vec::with_capacity(SNAPSHOT_ITEM_BYTES);
     let mut put = |record: &Record<'_>| {
-        let bytes = postcard::experimental::serialized_size(record).expect("counting cannot fail");
+        let bytes = postcard::serialized_size(record).expect("counting cannot fail");
         if buffer.len() + bytes > SNAPSHOT_ITEM_BYTES && !buffer.is_empty() {
             item(&buffer)?;
             buffer.clear();
         }
         // The fields after a long value would otherwise double the buffer.
         buffer.reserve_exact(bytes);
-        postcard::to_io(record, &mut buffer).expect("writing to a vector cannot fail");
+        postcard::serialize_with_flavor(record, &mut buffer)
+            .expect("writing to a vector cannot fail");
         Ok(())
     };
     cluster_records(machine).try_for_each(|record| put(&record))?;

@@ -16,7 +16,7 @@ use crate::kv::validate::{Validation, ensure};
 fn digest(library: &Library) -> u64 {
     let add = |digest: Digest, it: &FunctionInfo| {
         let digest = digest.bytes(&it.name).number(it.flags.0.into());
-        it.description.iter().fold(digest, |digest, text| digest.bytes(text))
+        it.description.as_ref().map_or(digest, |text| digest.bytes(text))
     };
     let start = Digest::of(Kind::Table).bytes(&library.name).bytes(&library.text);
     library.functions.iter().fold(start, add).value()

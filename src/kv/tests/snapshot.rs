@@ -271,7 +271,7 @@ pub(super) fn records(item: &[u8]) -> Vec<Record<'_>> {
 }
 
 pub(super) fn encoded(records: &[Record<'_>]) -> Vec<u8> {
-    records.iter().flat_map(|it| postcard::to_stdvec(it).expect("a record")).collect()
+    records.iter().flat_map(|it| postcard::to_vec(it).expect("a record")).collect()
 }
 
 /// Restores a crafted item after fixing up its hash.

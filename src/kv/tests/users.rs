@@ -313,7 +313,7 @@ fn a_snapshot_with_impossible_users_is_rejected() {
     let error_after = |edit: &dyn Fn(&mut Vec<Record<'_>>)| {
         let mut records = records.clone();
         edit(&mut records);
-        let encode = |record| postcard::to_stdvec(record).expect("writing to memory cannot fail");
+        let encode = |record| postcard::to_vec(record).expect("writing to memory cannot fail");
         match restore(&records.iter().map(encode).collect::<Vec<_>>()) {
             Err(RestoreError::Damaged { what, .. }) => what,
             other => panic!("{other:?}"),

@@ -51,7 +51,7 @@ impl History {
         if self.is_empty() {
             return digest;
         }
-        digest.bytes(&postcard::to_stdvec(self).expect("writing to memory cannot fail"))
+        digest.bytes(&postcard::to_vec(self).expect("writing to memory cannot fail"))
     }
 
     pub(super) fn validate(&self) -> Validation {

@@ -191,6 +191,6 @@ impl User {
 
     /// The user as a snapshot holds it.
     pub(super) fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("writing to memory cannot fail")
+        postcard::to_vec(self).expect("writing to memory cannot fail")
     }
 }

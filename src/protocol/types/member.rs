@@ -83,7 +83,7 @@ mod tests {
             MemberRequest::AdmitReadReplica { place: 7, addresses: None },
             MemberRequest::Promote { server: 7 },
         ];
-        let bytes = postcard::to_stdvec(&requests).expect("it is in memory");
+        let bytes = postcard::to_vec(&requests).expect("it is in memory");
         let (released, version_7) = bytes.split_at(18);
         assert_eq!(released, [0, 1, 1, 7, 2, 7, 3, 7, 1, 8, 0, 4, 7, 1, b'a', 1, b'b', 0]);
         assert_eq!(version_7, [5, 7, 0, 6, 7]);
@@ -94,7 +94,7 @@ mod tests {
             MemberOutcome::Refused(String::new()),
             MemberOutcome::NotLeader,
         ];
-        let bytes = postcard::to_stdvec(&outcomes).expect("it is in memory");
+        let bytes = postcard::to_vec(&outcomes).expect("it is in memory");
         assert_eq!(bytes, [0, 0, 1, 7, 2, 0, 3, 0, 4]);
     }
 }

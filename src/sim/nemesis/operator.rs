@@ -131,7 +131,8 @@ impl AdminRequest {
         if !random.chance(rate) {
             return None;
         }
-        let transfer_to = Some(any_server(random, servers)).filter(|_| random.chance(5_000));
+        let target = any_server(random, servers);
+        let transfer_to = random.chance(5_000).then_some(target);
         Some(AdminRequest { step_down: random.chance(1_000), transfer_to })
     }
 }

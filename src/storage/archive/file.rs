@@ -75,7 +75,7 @@ impl Header {
 }
 
 pub(crate) fn encode(header: &Header, entries: &[Entry]) -> Vec<u8> {
-    let header = postcard::to_stdvec(header).expect("writing to memory cannot fail");
+    let header = postcard::to_vec(header).expect("writing to memory cannot fail");
     let header_bytes = u16::try_from(header.len()).expect("a cluster id is short");
     let mut bytes = MAGIC.to_vec();
     bytes.extend([FORMAT_VERSION, header_bytes].into_iter().flat_map(u16::to_le_bytes));
@@ -83,7 +83,7 @@ pub(crate) fn encode(header: &Header, entries: &[Entry]) -> Vec<u8> {
     bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
     let body_start = bytes.len();
     for entry in entries {
-        postcard::to_io(entry, &mut bytes).expect("writing to memory cannot fail");
+        postcard::serialize_with_flavor(entry, &mut bytes).expect("writing to memory cannot fail");
     }
     bytes.extend(body_crc(&header, &bytes[body_start..]).to_le_bytes());
     bytes

@@ -39,7 +39,7 @@ pub enum Record<E = Entry> {
 
 /// Appends a record to a buffer.
 pub fn encode(record: &Record<&Entry>, buffer: &mut Vec<u8>) {
-    postcard::to_io(record, buffer).expect("writing to memory cannot fail");
+    postcard::serialize_with_flavor(record, buffer).expect("writing to memory cannot fail");
 }
 
 /// Decodes the records of a batch. The iteration ends after the first error.

@@ -155,7 +155,7 @@ pub fn finish(previous_crc: u32, kind: Kind, frame: &mut [u8]) -> u32 {
 pub fn header_frame(header: &Header) -> Vec<u8> {
     let mut frame = vec![0; FRAME_HEAD_BYTES];
     frame.extend(FORMAT_VERSION.to_le_bytes());
-    postcard::to_extend(header, frame).expect("writing to memory cannot fail")
+    postcard::serialize_with_flavor(header, frame).expect("writing to memory cannot fail")
 }
 
 /// Splits a header frame's payload into the version and the rest; `None` if it is too short.

@@ -201,9 +201,8 @@ fn send(
         return Err(HandshakeError::Malformed("it is too long"));
     }
     channel.socket.set_nodelay(true)?;
-    let full = bytes.chunks_exact(HANDSHAKE_BYTES_MAX);
-    let last = full.remainder();
-    full.chain([last]).try_for_each(|part| {
+    let (full, last) = bytes.as_chunks::<HANDSHAKE_BYTES_MAX>();
+    full.iter().map(|part| &part[..]).chain([last]).try_for_each(|part| {
         let packet = Packet { version: PEER_PROTOCOL_VERSION, kind, body: part.to_vec() };
         wire::send(channel, &packet, deadline)
     })

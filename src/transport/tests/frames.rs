@@ -118,7 +118,7 @@ fn impossible_lengths_are_refused_by_the_header() {
 /// a count claims more elements than fit in memory.
 #[test]
 fn hostile_payloads_are_undecodable() {
-    let count = |count: u64| postcard::to_stdvec(&count).expect("in-memory I/O");
+    let count = |count: u64| postcard::to_vec(&count).expect("in-memory I/O");
     let huge = || [1 << 60, u64::MAX, 1 << 40, 1 << 32].map(count).into_iter();
     let append = vec![1, 4, 1, 0, 0]; // one AppendEntries: term 1, prev 0@T0
     let mut payloads: Vec<Vec<u8>> = huge().collect(); // Raft's messages
@@ -208,7 +208,7 @@ fn the_largest_batch_fits_one_frame() {
 #[test]
 fn an_entrys_counted_size_bounds_its_encoded_size() {
     for entry in entries(&largest_command(), 1) {
-        let bytes = postcard::to_stdvec(&entry).expect("in-memory I/O").len();
+        let bytes = postcard::to_vec(&entry).expect("in-memory I/O").len();
         assert!(bytes <= entry.bytes(), "{bytes} bytes are counted as {}", entry.bytes());
     }
 }

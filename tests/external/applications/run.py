@@ -4,7 +4,7 @@
 tests/external/failures has the manual's settings and every kind of failure, but few jobs.
 With --kills, a backlog makes sure that jobs are in transit when a server dies.
 
-The libraries are installed below target/applications, once. Needs python3 with venv, Node.js 20
+The libraries are installed below target/applications, once. Needs python3 with venv, Node.js 26
 with npm, and Debian's ruby-sidekiq. RAFT_CLUSTER_BINARY names the server; without it, one is built.
 """
 

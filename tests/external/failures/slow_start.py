@@ -14,7 +14,7 @@ from paths import PROGRAMS, ROOT, TARGET
 import harness
 
 PASSWORD = "a-long-enough-password"
-PYTHON = TARGET / "clients/redis-py-8.1.0/bin/python"
+PYTHON = TARGET / "clients/redis-py-8.2.1/bin/python"
 NODE_PACKAGES = ["ioredis-4", "ioredis-5", "ioredis", "redis"]
 CLIENTS = [
     *(["node", PROGRAMS / "slow_start.js", name] for name in NODE_PACKAGES),

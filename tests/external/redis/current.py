@@ -16,7 +16,7 @@ from servers import TARGET
 
 VERSION = "8.8.0"
 VALKEY_VERSION = "9.1.0"
-RATTLER = "py-rattler==0.28.0"
+RATTLER = "py-rattler==0.30.2"
 
 INSTALL_WITH_RATTLER = """
 import asyncio, sys, rattler

@@ -144,7 +144,7 @@ fn holding(line: &str) -> byteview::ByteView {
 }
 
 fn annotated(annotation: impl serde::Serialize, line: &str) -> byteview::ByteView {
-    let prefix = postcard::to_stdvec(&annotation).expect("memory");
+    let prefix = postcard::to_vec(&annotation).expect("memory");
     let plain = encoding::encode(&call(line), 0);
     let (header, proposal) = plain.split_at(pinned("commands.txt", "request-header").len());
     [header, &prefix, proposal].concat().into()

@@ -37,7 +37,7 @@ where
     T: Serialize + DeserializeOwned + PartialEq + Debug,
 {
     let value: T = parse(pin);
-    let written = postcard::to_stdvec(&value).expect("writing to memory cannot fail");
+    let written = postcard::to_vec(&value).expect("writing to memory cannot fail");
     if differences.compare(&name(pin), &written, &pin.bytes) {
         assert_eq!(postcard::take_from_bytes(&pin.bytes), Ok((value, &[][..])), "{}", name(pin));
     }

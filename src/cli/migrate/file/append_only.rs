@@ -49,7 +49,8 @@ impl Manifest {
         let mut manifest = Manifest { path, base: None, increments: Vec::new() };
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let words = Vec::from_iter(line.split_whitespace());
-            let field = |name| words.chunks_exact(2).find(|it| it[0] == name).map(|it| it[1]);
+            let (pairs, _) = words.as_chunks();
+            let field = |name| pairs.iter().find(|[it, _]| *it == name).map(|[_, value]| *value);
             let file = manifest.path.with_file_name(field("file")?);
             match field("type")? {
                 "b" => manifest.base = Some(file),

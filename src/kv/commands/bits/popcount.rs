@@ -43,7 +43,7 @@ fn add(sum: &mut u64x2, a: u64x2, b: u64x2) -> u64x2 {
 #[inline(always)]
 fn load(bytes: &[u8; VECTOR_BYTES]) -> u64x2 {
     let words = bytes.as_chunks().0;
-    u64x2::new([u64::from_ne_bytes(words[0]), u64::from_ne_bytes(words[1])])
+    u64x2::from_array([u64::from_ne_bytes(words[0]), u64::from_ne_bytes(words[1])])
 }
 
 #[inline(always)]

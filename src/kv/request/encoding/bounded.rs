@@ -1,7 +1,9 @@
 //! Decoding with bounded memory. An empty string takes one byte in an entry and 24 in memory, and a
 //! statement takes three and over 100, so the length of an entry alone is not enough of a bound.
 
-use postcard::de_flavors::{Flavor, Slice};
+use std::convert::Infallible;
+
+use postcard::de_flavors::{Flavor, Slice, UnexpectedEnd};
 use serde::de::DeserializeOwned;
 
 use crate::config::limits::ARGUMENTS_CEILING;
@@ -47,10 +49,11 @@ struct Counting<'a> {
 
 impl<'a> Flavor<'a> for Counting<'a> {
     type Remainder = &'a [u8];
-    type Source = &'a [u8];
+    type PopError = UnexpectedEnd;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn pop(&mut self) -> postcard::Result<u8> {
+    fn pop(&mut self) -> Result<u8, UnexpectedEnd> {
         self.input.pop()
     }
 
@@ -60,13 +63,12 @@ impl<'a> Flavor<'a> for Counting<'a> {
     }
 
     #[inline]
-    fn try_take_n(&mut self, bytes: usize) -> postcard::Result<&'a [u8]> {
-        let left = self.strings_left.checked_sub(1);
-        self.strings_left = left.ok_or(postcard::Error::DeserializeBadEncoding)?;
+    fn try_take_n(&mut self, bytes: usize) -> Result<&'a [u8], UnexpectedEnd> {
+        self.strings_left = self.strings_left.checked_sub(1).ok_or(UnexpectedEnd)?;
         self.input.try_take_n(bytes)
     }
 
-    fn finalize(self) -> postcard::Result<&'a [u8]> {
+    fn finalize(self) -> Result<&'a [u8], Infallible> {
         self.input.finalize()
     }
 }

@@ -39,7 +39,7 @@ fn version_1_bytes(write: &Proposal) -> Vec<u8> {
         }
         _ => panic!("cluster version 1 has no {write}"),
     };
-    postcard::to_stdvec(&layout).expect("writing to memory cannot fail")
+    postcard::to_vec(&layout).expect("writing to memory cannot fail")
 }
 
 const REQUEST: RequestId = RequestId { server: 3, incarnation: 7, sequence: 9 };

@@ -22,7 +22,7 @@ pub(in crate::kv) enum LeasePart {
 
 impl LeasePart {
     pub(super) fn hash(&self) -> u64 {
-        let bytes = postcard::to_stdvec(self).expect("writing to memory cannot fail");
+        let bytes = postcard::to_vec(self).expect("writing to memory cannot fail");
         Digest::of(Kind::Element).bytes(&bytes).value()
     }
 }

@@ -105,7 +105,7 @@ fn a_proposal_is_described_in_one_short_line() {
 fn an_entry_with_more_items_than_a_client_can_send_is_rejected() {
     let entry = |prefix: &[u8], count: usize, item: &[u8]| {
         let header = &tagged(Command::Flush.into(), 0)[..encoding::HEADER_BYTES];
-        let count_bytes = postcard::to_extend(&count, Vec::new()).expect("it fits");
+        let count_bytes = postcard::to_vec(&count).expect("it fits");
         encoding::check(&[header, prefix, &count_bytes, &item.repeat(count)].concat().into())
     };
     let (delete, transaction, count_query) = ([0, 1], [1, 0], [1, 10]);

@@ -102,8 +102,9 @@ fn a_carried_statement_in_the_log_is_not_executed() {
     let mut client = Client::new();
     client.each("SADD k a");
     // The released library marks a statement like this, to pass it through an empty range.
-    let from =
-        postcard::to_extend(&client.statement("SPOP k"), vec![0xff]).expect("it fits").into();
+    let from = postcard::serialize_with_flavor(&client.statement("SPOP k"), vec![0xff])
+        .expect("it fits")
+        .into();
     let (to, limit) = (Some(Bytes::default()), RangeLimit::First(0));
     let action = Action::Query(Query::Range { from, to, limit });
     let statements = vec![Statement { database: Database::FIRST, action }];

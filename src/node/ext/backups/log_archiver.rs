@@ -220,7 +220,7 @@ impl LogArchiver {
         log::warn!(
             "the archive in {:?} has a gap: this server no longer has the entries from index={} to \
              index={}; a new backup will make later points restorable",
-            &self.directory.path,
+            self.directory.path,
             archived.index().next(),
             resumed.index(),
         );

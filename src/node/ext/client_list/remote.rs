@@ -165,7 +165,8 @@ fn inquire<T: DeserializeOwned>(
     match result {
         Ok((address, answer)) => {
             state.address = Some(address);
-            postcard::from_bytes(&answer).map_err(|error| Failure::Unanswered(error.to_string()))
+            postcard::from_bytes(&answer)
+                .map_err(|_| Failure::Unanswered("the answer is invalid".into()))
         }
         Err(DialError::Resolve { .. } | DialError::Connect { .. }) => Err(Failure::NotSent),
         Err(error) => Err(Failure::Unanswered(error.to_string())),

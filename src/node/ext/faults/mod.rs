@@ -225,7 +225,7 @@ pub fn encode(action: &FaultAction) -> ClusterFault {
         FaultAction::Basic(Fault::Partition { groups }) => {
             ClusterFault::Partition { groups: groups.clone() }
         }
-        _ => ClusterFault::Action(postcard::to_stdvec(action).expect("an action serializes")),
+        _ => ClusterFault::Action(postcard::to_vec(action).expect("an action serializes")),
     }
 }
 

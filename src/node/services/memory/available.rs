@@ -9,6 +9,7 @@ use super::cgroup;
 use crate::config::memory::{MemoryPlan, Pool};
 use crate::config::naming::host;
 use crate::config::{LimitsSection, Origin, ServerConfig};
+use crate::node::services::stats::process::{system_memory, system_memory_bytes};
 
 /// A resource limit also counts the threads' stacks in full, although little of them is ever used.
 const STACKS_BYTES: u64 = 64 << 20;
@@ -43,8 +44,7 @@ pub fn hard_limit_bytes() -> u64 {
 
 /// The part of that memory which no other process of the host or the container uses now.
 pub fn unused_bytes() -> u64 {
-    let mut system = sysinfo::System::new();
-    system.refresh_memory();
+    let Some(system) = system_memory() else { return hard_limit_bytes() };
     let machine = Some(system.available_memory()).filter(|bytes| *bytes > 0);
     let container = system.cgroup_limits().map(|it| it.total_memory.saturating_sub(it.rss));
     machine.into_iter().chain(container).fold(hard_limit_bytes(), u64::min)
@@ -71,10 +71,7 @@ fn memory_bytes(servers: u64) -> u64 {
 
 /// The machine's memory, or its cgroup's limit.
 fn host_bytes() -> Option<u64> {
-    let mut system = sysinfo::System::new();
-    system.refresh_memory();
-    let machine = Some(system.total_memory()).filter(|bytes| *bytes > 0);
-    machine.into_iter().chain(cgroup::memory_limit_bytes(Path::new("/"))).min()
+    system_memory_bytes().into_iter().chain(cgroup::memory_limit_bytes(Path::new("/"))).min()
 }
 
 fn resource_limit_bytes() -> Option<u64> {

@@ -31,9 +31,14 @@ impl ProcessUsage {
 }
 
 pub fn system_memory_bytes() -> Option<u64> {
-    let mut system = sysinfo::System::new();
+    Some(system_memory()?.total_memory()).filter(|bytes| *bytes > 0)
+}
+
+/// The current figures of the machine's memory. One that is unknown is 0.
+pub fn system_memory() -> Option<sysinfo::System> {
+    let mut system = sysinfo::System::new().ok()?;
     system.refresh_memory();
-    Some(system.total_memory()).filter(|bytes| *bytes > 0)
+    Some(system)
 }
 
 /// The size in a line such as `VmRSS:  5120 kB`.

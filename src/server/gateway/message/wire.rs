@@ -107,7 +107,7 @@ mod tests {
         let correction = PeerMessage::TimeCorrection { term: Term(7), index: Index(9) };
         let correction_bytes = [&[3][..], &[0xff; 9], &[1, 7, 9]].concat();
         for (message, bytes) in [(log_time, vec![3, 0, 9, 7]), (correction, correction_bytes)] {
-            assert_eq!(postcard::to_stdvec(&message).as_ref(), Ok(&bytes));
+            assert_eq!(postcard::to_vec(&message).as_ref(), Ok(&bytes));
             assert_eq!(postcard::from_bytes(&bytes), Ok(message));
         }
     }

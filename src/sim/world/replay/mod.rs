@@ -162,7 +162,7 @@ impl World {
         if self.window.is_some() && !matches!(fault.kind, FaultKind::Break(a, b) if a == b) {
             let (host, sentence) = self.describe_fault(fault.kind);
             let is_instant = matches!(fault.kind, FaultKind::Break(..) | FaultKind::BadDisk(_));
-            self.add_fault(host, Some(fault.lasts).filter(|_| !is_instant), sentence);
+            self.add_fault(host, (!is_instant).then_some(fault.lasts), sentence);
         }
     }
 
