@@ -56,7 +56,7 @@ fn commands<'a>(text: &'a str, subcommands: &[&str]) -> Vec<&'a str> {
     });
     let raft = text.match_indices("RAFT ").filter_map(|(at, start)| {
         let length = text[at + start.len()..].find(|it: char| !it.is_ascii_uppercase())?;
-        Some(&text[at..at + start.len() + length]).filter(|_| length > 0)
+        (length > 0).then(|| &text[at..at + start.len() + length])
     });
     quoted.chain(plain).chain(raft).collect()
 }
