@@ -5,6 +5,8 @@
 
 use std::fmt::{self, Write};
 
+use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
+
 /// Unicode counts them as printable: the Hangul fillers, and the empty Braille pattern.
 const BLANK_LETTERS: [char; 5] = ['\u{115f}', '\u{1160}', '\u{3164}', '\u{ffa0}', '\u{2800}'];
 
@@ -74,12 +76,14 @@ pub(crate) fn is_visible(text: &str) -> bool {
 /// ASCII letter is escaped: `u` with U+0308 looks exactly like `ü`, and is another key.
 fn characters(text: &str) -> impl Iterator<Item = (char, bool)> {
     text.chars().scan(false, |may_combine, character| {
-        // `escape_debug` has Unicode's tables. It escapes a combining mark only at a text's start.
-        let is_mark = || String::from_iter(['a', character]).escape_debug().count() == 2;
-        let is_visible = match character.is_ascii() {
-            true => !character.is_ascii_control(),
-            false if BLANK_LETTERS.contains(&character) => false,
-            false => character.escape_debug().len() == 1 || *may_combine && is_mark(),
+        let is_visible = match character {
+            _ if character.is_ascii() => !character.is_ascii_control(),
+            _ if BLANK_LETTERS.contains(&character) => false,
+            _ => match character.general_category_group() {
+                GeneralCategoryGroup::Mark => *may_combine,
+                GeneralCategoryGroup::Separator | GeneralCategoryGroup::Other => false,
+                _ => true,
+            },
         };
         *may_combine = is_visible && !character.is_ascii();
         Some((character, is_visible))
