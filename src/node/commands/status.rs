@@ -46,7 +46,8 @@ pub fn with_details(node: &Node) -> (StatusReport, StatusDetails) {
 
 fn details(server: &Server) -> StatusDetails {
     let (raft, version) = (server.raft(), server.cluster().version());
-    let members = raft.membership().servers().chain(raft.learner());
+    let replicas = server.running_replicas().filter(|it| raft.learner() != Some(*it));
+    let members = raft.membership().servers().chain(raft.learner()).chain(replicas);
     let is_awaited = |member: &ServerId| {
         !version.is_latest() && server.supported_version(*member).is_none_or(|it| it <= version)
     };

@@ -26,7 +26,8 @@ const NOT_KNOWN: &str =
     "this server does not know the cluster version yet; nothing was executed, try again";
 
 fn is_about_to_rise(server: &Server) -> bool {
-    let mut peers = server.raft().membership().peers_of(server.raft().id());
+    let voters = server.raft().membership().peers_of(server.raft().id());
+    let mut peers = voters.chain(server.running_replicas());
     let (version, required) = (server.cluster().version(), server.required_version());
     !version.is_latest()
         && (required > version && server.log_has_version(required)

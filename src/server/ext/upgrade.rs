@@ -5,7 +5,8 @@
 //!
 //! - The leader appends the entry that raises the version only while every voter and the learner
 //!   is connected and has reported support. A server that is down may come back with an old binary.
-//!   A removal that is not committed may be undone, so the leader waits for that too.
+//!   A removal that is not committed may be undone, so the leader waits for that too. It also waits
+//!   for each read replica that is running, because an old one could no longer serve.
 //! - A server that has seen that entry, committed or not, *requires* the version of its peers. It
 //!   refuses their connections otherwise, and sends nothing on those that are open already.
 //!
@@ -23,7 +24,7 @@ use crate::raft::Refused;
 use crate::raft::log::Log;
 use crate::raft::message::Message;
 use crate::raft::types::{Command, Entry, EntryId, Index, Payload, ServerId};
-use crate::server::Server;
+use crate::server::{Contact, Server};
 
 /// What a server knows about cluster versions, other than the applied one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -209,12 +210,29 @@ impl Server {
         if version.is_supported()
             && !self.log_has_version(version)
             && version >= self.versions.required
+            && self.do_replicas_support(version)
             && (version < since::ENTRY_BUDGETS || self.have_all_reported_budgets(version))
             && self.raft.log().membership_index() <= self.raft.commit_index()
             && self.majority_can_write()
         {
             let _retried_at_the_next_input = self.propose_version(version);
         }
+    }
+
+    /// Only the roster lists the read replicas, so a new leader must apply it first.
+    fn do_replicas_support(&self, version: ClusterVersion) -> bool {
+        let supports = |replica| self.supported_version(replica) >= Some(version);
+        !self.log_has_version(since::READ_REPLICAS)
+            || self.is_roster_current() && self.running_replicas().all(supports)
+    }
+
+    /// The read replicas that may be serving clients. A new leader gives each time to connect.
+    pub(crate) fn running_replicas(&self) -> impl Iterator<Item = ServerId> {
+        let is_running = |replica: &ServerId| match self.contact(*replica) {
+            Some(contact) => contact != Contact::Silent,
+            None => self.raft.is_connected(*replica),
+        };
+        self.read_replicas().filter(is_running).filter(|replica| !self.is_too_old(*replica))
     }
 
     pub(super) fn propose_version(&mut self, version: ClusterVersion) -> Result<(), Refused> {

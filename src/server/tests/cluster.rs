@@ -47,7 +47,7 @@ pub(super) struct Host {
     pub server: Server,
     pub machine: StateMachine,
     /// The highest cluster version that its binary supports.
-    version: ClusterVersion,
+    pub version: ClusterVersion,
     directory: u64,
     /// When it last connected to its peers, as a value of `Cluster::counter`.
     connected_at: u64,
