@@ -25,7 +25,7 @@ use super::services::{auth, conditions, memory, readiness};
 use crate::kv::store::Event;
 use crate::kv::{ReadClock, StateMachine};
 use crate::protocol::Session;
-use crate::raft::types::Index;
+use crate::raft::types::{Index, ServerId};
 use crate::server::ApplyLimits;
 use crate::server::apply::{self, Task};
 use crate::server::executed::Executed;
@@ -231,15 +231,21 @@ pub fn inquiry_received(
 ) -> Result<Vec<u8>, String> {
     match request.topic {
         // The sender keeps asking, and each inquiry would leave a blocked thread.
-        Topic::Bootstrap | Topic::Clients if node.faults.is_paused() => {
+        Topic::Bootstrap | Topic::Clients | Topic::Removal if node.faults.is_paused() => {
             Err(inquiry::PAUSED.to_owned())
         }
         Topic::Bootstrap => membership::bootstrap::inquiries::answer(node, &request),
         Topic::Relay => membership::commands::relay::answer(node, &request),
         Topic::Clients => client_list::remote::answer(node, &request),
         Topic::Overload => conditions::answer(node, &request),
+        Topic::Removal => redelivery::removal::answer(node, &request),
         Topic::Report => dashboard::answer_peer(node, &request, origin),
     }
+}
+
+/// This server leads, and is about to remove `server`. It may wait for a second or two.
+pub fn removing(node: &Node, server: ServerId) {
+    redelivery::removal::announce(node, server);
 }
 
 /// FAULT has done what `sentence` says, to this server or to another.

@@ -121,11 +121,15 @@ impl Wakeups {
 }
 
 /// Blocks until `condition` holds or the timeout has passed, for a state that notifies nobody.
-pub fn poll_until(timeout: Duration, condition: impl Fn() -> bool) {
+pub fn poll_until(timeout: Duration, condition: impl Fn() -> bool) -> bool {
     let start = Instant::now();
-    while !condition() && start.elapsed() < timeout {
+    while !condition() {
+        if start.elapsed() >= timeout {
+            return false;
+        }
         thread::sleep(Duration::from_millis(1));
     }
+    true
 }
 
 #[cfg(test)]

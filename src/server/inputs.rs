@@ -195,6 +195,11 @@ impl Server {
         self.health.is_stopping = true; // ext::health
     }
 
+    /// The leader is about to remove this server, which therefore refuses pops.
+    pub(crate) fn expect_removal(&mut self) {
+        self.gateway.expect_removal();
+    }
+
     /// The write with this ticket (see `take_write`) has been synced, and now counts as durable.
     pub fn persisted(&mut self, ticket: WriteTicket) {
         self.raft.persisted(ticket);

@@ -64,6 +64,8 @@ pub struct Cost {
     pub(crate) kind: WorkKind,
     /// It only renews a lease.
     pub(crate) is_renewal: bool,
+    /// Its entry has the store hold what it pops. Only the connection knows that.
+    pub(crate) is_held_pop: bool,
 }
 
 impl Cost {
@@ -109,6 +111,7 @@ impl Cost {
             values_returned,
             kind,
             is_renewal,
+            is_held_pop: false,
         }
     }
 

@@ -71,6 +71,7 @@ pub use self::answer::Refusal;
 pub(crate) use self::answer::{Answer, Answered};
 use self::client::ClientState;
 use self::ext::backpressure::Backpressure;
+use self::ext::removal::Removal;
 use self::ext::space::ClusterSpace;
 pub use self::ext::space::{Level, Space};
 use self::ext::throttle::WriteThrottle;
@@ -106,6 +107,7 @@ pub struct Gateway {
     /// The tick since which the local commit index has been stuck below the leader's.
     behind_since: Option<u64>,
     stopping: bool,
+    removal: Removal,
     /// A connection stays here between requests, because most send another one soon. It is removed
     /// once its client has hung up and it has no pending request.
     ///
@@ -151,6 +153,7 @@ impl Gateway {
             commit_index: Index::ZERO,
             behind_since: None,
             stopping: false,
+            removal: Removal::default(),
             clients: HashMap::default(),
             next_deadline: 0,
             pending_requests: 0,
@@ -177,10 +180,13 @@ impl Gateway {
     /// - A request beyond `Options::pending_bytes_max` waits for capacity. The caller must bound
     ///   the total size of its unanswered requests.
     pub(crate) fn submit_request(&mut self, client: ClientId, slot: Slot, request: Request) {
+        let is_held_pop = request.cost.is_held_pop;
         let (footprint, request) = (request.footprint(), request.kind);
         let state = self.clients.entry(client).or_default();
         if let Some(refusal) = state.refusal {
             self.refuse_on_arrival(client, slot, refusal); // ext::pipeline
+        } else if is_held_pop && self.expects_removal() {
+            self.refuse_on_arrival(client, slot, Refusal::Stopping); // ext::removal
         } else if self.may_refuse(footprint)
             && let Some(refusal) = self.refusal_on_arrival(&request, footprint)
         {

@@ -88,6 +88,7 @@ impl Request {
             // No gateway refuses it for lack of space, because the state machine applies the limit.
             cost.growth = Growth::NONE;
         }
+        cost.is_held_pop = annotations.hold.is_some();
         let command = Command(encoding::encode_annotated(proposal, revision, annotations));
         Request { kind: RequestKind::Write(command), cost }
     }

@@ -26,7 +26,7 @@ const SLOW_COMMAND_BYTES_MIN: usize = 256 * 1024;
 /// The writes that have started and not completed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Writes {
-    last_sequence: u64,
+    pub(super) last_sequence: u64,
     pub(super) started: SequenceMap<u64, PendingWrite>,
     /// Sequence numbers below this have been sent in the current attempt.
     cursor: u64,

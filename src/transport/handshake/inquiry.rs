@@ -53,6 +53,8 @@ pub(crate) enum Topic {
     Clients,
     /// A server reports that it is overloaded.
     Overload,
+    /// The leader is about to remove the receiver. Needs cluster version 9.
+    Removal,
 }
 
 /// What the connection shows about the sender of a request.

@@ -111,8 +111,8 @@ fn add_and_remove(site: &Site) {
     site.run(1, &runbook.next("member add 4"));
     site.start(4, &runbook.next("serve --join"));
     site.assert_serves(&[1, 2, 3, 4]);
-    site.stop(3);
     site.run(1, &runbook.next("member remove 3"));
+    site.stop(3);
     site.assert_serves(&[1, 2, 4]);
 }
 

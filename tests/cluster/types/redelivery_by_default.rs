@@ -1,6 +1,7 @@
 //! With default settings, pops behave as in Redis until a server fails, and then none is lost.
 
 use std::process::Command;
+use std::thread;
 use std::time::Duration;
 
 use rustix::process::Signal;
@@ -9,6 +10,7 @@ use socket2::SockRef;
 use super::redelivery::{dataset, open, reset, text, wait_for_dataset, wait_for_reply};
 use crate::support::{
     BINARY, Cluster, Connection, Driver, Protocol, REPLY_TIMEOUT, authorize, output_within,
+    wait_for,
 };
 
 /// A worker that has sent these pops, and whose host takes none of their replies.
@@ -67,7 +69,7 @@ fn a_slow_reader_keeps_its_element() {
     let mut operator = open(&cluster, cluster.leader());
     assert_eq!(operator.integer("RPUSH q job"), 1);
     let mut worker = stalled_worker(&cluster, cluster.follower(), "LPOP q\n");
-    std::thread::sleep(Duration::from_secs(40));
+    thread::sleep(Duration::from_secs(40));
     assert_eq!(operator.integer("LLEN q"), 0);
     assert_eq!([worker.line().len(), worker.line().len()], [400_001, "+job".len()]);
 }
@@ -80,7 +82,7 @@ fn a_slow_reader_gets_its_element_once_despite_a_reset_or_a_graceful_stop() {
         let (mut operator, own) = (open(&cluster, cluster.leader()), cluster.follower());
         assert_eq!(operator.integer("RPUSH q job"), 1);
         let mut worker = stalled_worker(&cluster, own, "LPOP q\n");
-        std::thread::sleep(Duration::from_millis(500)); // a stall is defined by its length
+        thread::sleep(Duration::from_millis(500)); // a stall is defined by its length
         if stops {
             cluster.signal(own, Signal::TERM);
             assert!(cluster.wait_exit(own, REPLY_TIMEOUT).success());
@@ -89,6 +91,31 @@ fn a_slow_reader_gets_its_element_once_despite_a_reset_or_a_graceful_stop() {
         reset(worker);
         assert_eq!(operator.call("BLPOP q 3"), "_");
     }
+}
+
+#[test]
+fn removing_a_running_server_neither_repeats_nor_loses_a_job() {
+    const JOBS: usize = 20_000;
+    let cluster = Cluster::start_with_stable_leader(3);
+    let (mut operator, removed) = (open(&cluster, cluster.leader()), cluster.follower());
+    assert_eq!(operator.integer(&format!("RPUSH q{}", " job".repeat(JOBS))), JOBS as i64);
+    let work = |mut worker: Connection| {
+        let mut jobs = 0;
+        while worker.call("LPOP q") == "+job" {
+            jobs += 1;
+            thread::sleep(Duration::from_millis(5)); // the job, while its pop is unconfirmed
+        }
+        jobs
+    };
+    let done: i64 = thread::scope(|scope| {
+        let workers = [(); 4].map(|()| open(&cluster, removed)).map(|it| scope.spawn(|| work(it)));
+        wait_for("a pop", REPLY_TIMEOUT, || (operator.integer("LLEN q") < 19_900).then_some(()));
+        assert!(operator.call(&format!("RAFT REMOVE {removed}")).starts_with('+'));
+        workers.into_iter().map(|worker| worker.join().expect("it does not panic")).sum()
+    });
+    // By then, the leader would have returned what the removed server had not confirmed.
+    assert_eq!(operator.call("BLPOP other 2"), "_");
+    assert_eq!(done + operator.integer("LLEN q"), JOBS as i64);
 }
 
 #[test]

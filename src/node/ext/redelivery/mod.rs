@@ -10,10 +10,12 @@
 //! | [`connection`] | follows the reply to each pop, and collects the evidence |
 //! | [`receipts`] | asks the socket what TCP has acknowledged |
 //! | [`resets`] | with `true`, limits the deliveries to clients that always close with a reset |
+//! | [`removal`] | lets a server confirm its pops before it is removed |
 //! | [`settler`] | the thread that proposes confirmations and returns |
 
 pub(crate) mod connection;
 pub(crate) mod receipts;
+pub(crate) mod removal;
 mod resets;
 pub mod settler;
 mod verdict;

@@ -90,8 +90,8 @@ impl Settler {
     }
 }
 
-/// Whether a server that is stopping should wait, because a pop of its clients would otherwise be
-/// delivered again.
+/// Whether a stop or a removal should wait, because a pop of this server's clients would otherwise
+/// be delivered again.
 pub fn has_unsettled_pops(node: &Node) -> bool {
     let is_own = |table: &HeldPops| table.iter().any(|(id, _)| id.host == node.redelivery.host);
     node.redelivery.settler.is_started()

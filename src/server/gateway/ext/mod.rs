@@ -10,6 +10,7 @@
 //! | `space` | refusing writes when disks or memory are full |
 //! | `large` | deadlines, retries and admission of large requests |
 //! | `overdue` | retrying reads that found the state too old |
+//! | `removal` | refusing pops just before this server is removed |
 
 mod admission;
 pub(super) mod backpressure;
@@ -17,5 +18,6 @@ pub(super) mod growth;
 pub(super) mod large;
 mod overdue;
 mod pipeline;
+pub(super) mod removal;
 pub(super) mod space;
 pub(super) mod throttle;

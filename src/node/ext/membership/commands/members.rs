@@ -44,7 +44,7 @@ pub fn report(node: &Node) -> String {
     serde_json::to_string(&report).expect("a report serializes to JSON")
 }
 
-/// Executes a request if this server leads. It never waits.
+/// Executes a request if this server leads. It never waits for a commit.
 pub fn execute(node: &Node, request: MemberRequest) -> Outcome {
     if !node.server.read(|server| server.raft().is_leader()) {
         return Outcome::NotLeader;

@@ -9,6 +9,7 @@ use crate::config::Member;
 use crate::kv::reply::{Refused, Reply};
 use crate::kv::roster::State;
 use crate::node::context::Node;
+use crate::node::events;
 use crate::node::successor::transfer_to_nearest;
 use crate::raft;
 use crate::raft::types::ServerId;
@@ -83,6 +84,7 @@ pub fn remove(node: &Node, id: ServerId) -> Reply {
     if is_unknown {
         return Reply::err(format!("server {} has no vote", id.0));
     }
+    events::removing(node, id);
     let text = "it loses its vote: stop it when STATUS of the others says so";
     reply(node, node.server.update(|server| server.remove_server(id)).map(|()| text))
 }

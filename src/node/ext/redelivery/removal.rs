@@ -1,0 +1,57 @@
+//! Lets a running server confirm its pops before it is removed.
+//!
+//! A removed server can write nothing, so the leader returns all of its held pops. The leader
+//! therefore announces the removal first. The server refuses further pops, and answers once the
+//! earlier ones are settled. Without an answer the removal goes ahead, and is like a failure.
+
+use std::time::Duration;
+
+use super::settler::has_unsettled_pops;
+use crate::config::limits::INQUIRY_ROUND_MS_MAX;
+use crate::kv::cluster::since;
+use crate::node::context::Node;
+use crate::node::notifier::poll_until;
+use crate::node::peers::inquiries::Relayed;
+use crate::raft::types::ServerId;
+use crate::server::{Contact, Server};
+use crate::transport::dial;
+use crate::transport::handshake::inquiry::{Request, Topic};
+
+/// Both end before a follower that has relayed the operator's request stops waiting.
+const SETTLING_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX / 2);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX * 3 / 4);
+
+/// The leader's side. It does nothing if the removal is going to be refused.
+pub fn announce(node: &Node, id: ServerId) {
+    let may_hold_pops = |server: &Server| {
+        server.contact(id) == Some(Contact::Responding)
+            && server.cluster().version() >= since::DISCARDED_POPS
+    };
+    let is_removable =
+        |server: &Server| server.check_removal(id).is_ok() && !server.has_pending_member_change();
+    if id.0 != node.config.id
+        && node.redelivery.settler.is_started()
+        && node.server.read(|server| may_hold_pops(server) && is_removable(server))
+        && let Some(peer) = node.peers.member(id)
+    {
+        let inquiry = Relayed::inquiry(&node.config, &peer, Topic::Removal, ());
+        let security = node.peers.security();
+        if let Err(error) = dial::inquire(&peer.peer, None, &inquiry, security, ANSWER_TIMEOUT) {
+            log::warn!("removing {id}, whose last pops may be repeated: {error}");
+        }
+    }
+}
+
+/// The side of the server that will be removed. The error is the reason for the leader's log.
+pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
+    Relayed::<()>::of_peer(&node.config, &node.peers.ids(), inquiry)?;
+    node.server.update(Server::expect_removal);
+    let is_settled = || {
+        !node.server.read(|it| it.gateway().has_writes_before_removal())
+            && !has_unsettled_pops(node)
+    };
+    match poll_until(SETTLING_TIMEOUT, is_settled) {
+        true => Ok(Vec::new()),
+        false => Err("some of its pops are still unconfirmed".to_owned()),
+    }
+}

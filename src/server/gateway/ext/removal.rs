@@ -1,0 +1,34 @@
+//! A server that is about to be removed takes no more pops, because it could not confirm them.
+//!
+//! It goes on executing all other requests. A worker such as Celery's drops its job if it cannot
+//! record the job, and that attempt would have confirmed the pop.
+
+use crate::config::limits::TICK_MS;
+use crate::server::gateway::Gateway;
+
+/// If the removal has not happened by then, it was refused or lost.
+const REMOVAL_TICKS_MAX: u64 = 3000 / TICK_MS;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::server::gateway) struct Removal {
+    expected_until: u64,
+    /// The sequence number of the last write that started before the removal was announced.
+    last_sequence: u64,
+}
+
+impl Gateway {
+    /// Refuses pops for a few seconds.
+    pub(crate) fn expect_removal(&mut self) {
+        let last_sequence = self.writes.last_sequence;
+        self.removal = Removal { expected_until: self.now + REMOVAL_TICKS_MAX, last_sequence };
+    }
+
+    pub(in crate::server::gateway) fn expects_removal(&self) -> bool {
+        self.now < self.removal.expected_until
+    }
+
+    /// Whether a write from before [`expect_removal`](Self::expect_removal) has yet to be applied.
+    pub(crate) fn has_writes_before_removal(&self) -> bool {
+        self.writes.started.first_key().is_some_and(|oldest| oldest <= self.removal.last_sequence)
+    }
+}
