@@ -328,6 +328,22 @@ fn a_graceful_stop_confirms_what_its_clients_have_received() {
 }
 
 #[test]
+fn a_removal_confirms_a_job_in_progress_and_the_server_can_pop_when_it_is_added_again() {
+    let cluster = start(3);
+    let (mut operator, own) = (open(&cluster, cluster.leader()), cluster.follower());
+    assert_eq!(operator.integer("RPUSH q job"), 1);
+    let mut worker = open(&cluster, own);
+    assert_eq!(worker.call("LPOP q"), "+job");
+    assert_eq!(operator.integer("LLEN q"), 0);
+    assert!(operator.call(&format!("RAFT REMOVE {own}")).starts_with('+'));
+    assert_eq!(operator.call("BLPOP q 1"), "_");
+    assert!(operator.call(&format!("RAFT ADD {own}")).starts_with('+'));
+    assert_eq!(operator.integer("RPUSH q next"), 1);
+    assert_eq!(cluster.client(own).retry("LLEN q"), ":1");
+    assert_eq!(open(&cluster, own).call("LPOP q"), "+next");
+}
+
+#[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_graceful_stop_repeats_no_job_of_a_netcat_worker() {
     const JOBS: usize = 5000;

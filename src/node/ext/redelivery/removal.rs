@@ -17,7 +17,7 @@ use crate::server::{Contact, Server};
 use crate::transport::dial;
 use crate::transport::handshake::inquiry::{Request, Topic};
 
-/// Both end before a follower that has relayed the operator's request stops waiting.
+/// A follower that has relayed the operator's request waits for one round of inquiries.
 const SETTLING_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX / 2);
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX * 3 / 4);
 
@@ -45,8 +45,8 @@ pub fn announce(node: &Node, id: ServerId) {
 /// The side of the server that will be removed. The error is the reason for the leader's log.
 pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
     Relayed::<()>::of_peer(&node.config, &node.peers.ids(), inquiry)?;
-    node.server.update(Server::expect_removal);
     let is_settled = || {
+        node.server.update(Server::expect_removal);
         !node.server.read(|it| it.gateway().has_writes_before_removal())
             && !has_unsettled_pops(node)
     };

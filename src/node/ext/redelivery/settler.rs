@@ -31,9 +31,9 @@ const INTERVAL_MAX: Duration = Duration::from_millis(250);
 /// A client that sends nothing for this long after a reply has arrived is working on its job.
 const SILENCE: Duration = Duration::from_millis(100);
 
-/// The silence under the strict rule. A graceful shutdown waits for it, so it is shorter then.
+/// The silence under the strict rule. A stop or a removal waits for it, so it is shorter then.
 const STRICT_SILENCE: Duration = Duration::from_secs(3);
-const STRICT_SILENCE_WHILE_STOPPING: Duration = Duration::from_millis(500);
+const STRICT_SILENCE_WHILE_LEAVING: Duration = Duration::from_millis(500);
 
 /// How long a backup waits for held pops. One that takes longer has not reached its client.
 const BACKUP_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -123,7 +123,8 @@ pub fn wait_until_settled(node: &Node, index: Index) -> Index {
 fn check_clients(node: &Node, serving_since: Option<Instant>) -> BTreeSet<ClientId> {
     let (now, is_stopping) = (clock::now(), node.health() == Err(Unhealthy::Stopping));
     let since = |silence| serving_since.filter(|it| now - *it >= silence).map(|_| now - silence);
-    let strict = since(if is_stopping { STRICT_SILENCE_WHILE_STOPPING } else { STRICT_SILENCE });
+    let is_leaving = is_stopping || node.server.read(|it| it.gateway().expects_removal());
+    let strict = since(if is_leaving { STRICT_SILENCE_WHILE_LEAVING } else { STRICT_SILENCE });
     let silent_since = SilentSince { usual: since(SILENCE), strict, is_stopping };
     let mut clients = node.redelivery.ledger.pops.lock().clients();
     clients.retain(|id| {

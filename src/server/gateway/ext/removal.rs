@@ -1,13 +1,14 @@
 //! A server that is about to be removed takes no more pops, because it could not confirm them.
 //!
-//! It goes on executing all other requests. A worker such as Celery's drops its job if it cannot
-//! record the job, and that attempt would have confirmed the pop.
+//! A refusal extends only to the rest of the pop's pipeline. A worker such as Celery's drops its
+//! job if it cannot record the job, and that attempt would have confirmed the pop.
 
 use crate::config::limits::TICK_MS;
 use crate::server::gateway::Gateway;
 
-/// If the removal has not happened by then, it was refused or lost.
-const REMOVAL_TICKS_MAX: u64 = 3000 / TICK_MS;
+/// The time for this server's answer to reach the leader, which then appends the removal. It is
+/// short, because the removal may be refused, or the server may be added again.
+const REMOVAL_TICKS_MAX: u64 = 500 / TICK_MS;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::server::gateway) struct Removal {
@@ -17,13 +18,15 @@ pub(in crate::server::gateway) struct Removal {
 }
 
 impl Gateway {
-    /// Refuses pops for a few seconds.
+    /// Refuses pops for a moment. Repeat the call until the earlier pops are settled.
     pub(crate) fn expect_removal(&mut self) {
-        let last_sequence = self.writes.last_sequence;
-        self.removal = Removal { expected_until: self.now + REMOVAL_TICKS_MAX, last_sequence };
+        if !self.expects_removal() {
+            self.removal.last_sequence = self.writes.last_sequence;
+        }
+        self.removal.expected_until = self.now + REMOVAL_TICKS_MAX;
     }
 
-    pub(in crate::server::gateway) fn expects_removal(&self) -> bool {
+    pub(crate) fn expects_removal(&self) -> bool {
         self.now < self.removal.expected_until
     }
 
