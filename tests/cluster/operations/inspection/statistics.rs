@@ -1,5 +1,7 @@
 //! The counters of INFO, and MEMORY USAGE.
 
+use std::collections::BTreeSet;
+
 use super::{expect, info, number};
 use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
 
@@ -18,6 +20,10 @@ fn info_and_memory_usage_report_what_has_happened() {
     let [default, all] = ["INFO", "INFO everything"].map(|request| client.request(request));
     assert!(has(&default, "+# Errorstats") && !has(&default, "+# Commandstats"), "{default:?}");
     assert!(has(&all, "+# Commandstats") && has(&all, "+maxmemory_policy:noeviction"), "{all:?}");
+    let mut names = BTreeSet::new();
+    for (name, _) in all.iter().filter_map(|line| line.split_once(':')) {
+        assert!(names.insert(name), "a client would keep only the last value of {name}");
+    }
     if cfg!(target_os = "linux") {
         assert!(number(client, "used_memory_rss") > 1 << 20);
         assert!(info(client, "used_cpu_user").is_some_and(|it| it.parse::<f64>().is_ok()));

@@ -94,8 +94,6 @@ pub fn memory(node: &Node) -> Vec<String> {
             "active_defrag_running:{}",
             u8::from(node.memory.gauge.is_defragmenting.load(Relaxed))
         ),
-        "number_of_functions:0".to_owned(),
-        "number_of_libraries:0".to_owned(),
         "mem_clients_slaves:0".to_owned(),
         format!("mem_clients_normal:{}", node.memory.budget.used_bytes()),
         format!("memory_limit:{}", node.memory.gauge.plan.memory_bytes),
