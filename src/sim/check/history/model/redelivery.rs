@@ -1,5 +1,7 @@
 //! The model's held pops. Each is kept as the command that undoes it.
 
+use std::collections::BTreeMap;
+
 use super::super::timeline::Due;
 use super::calls::{Typed, number};
 use super::choice::values_in;
@@ -11,6 +13,9 @@ use crate::kv::reply::Reply;
 use crate::kv::request::{PopHold, RequestId};
 use crate::kv::store::{Host, PopId};
 
+/// Removing a member does not reach a request that holds more elements than this in its database.
+const EDITED_ELEMENTS_MAX: usize = 16;
+
 #[derive(Clone, Debug)]
 pub(super) struct Held {
     id: PopId,
@@ -18,6 +23,13 @@ pub(super) struct Held {
     key: Bytes,
     due: Option<Due>,
     undo: (&'static str, Vec<Bytes>),
+}
+
+impl Held {
+    fn element_count(&self) -> usize {
+        let (command, words) = &self.undo;
+        if *command == "ZADD" { words.len() / 2 } else { words.len() }
+    }
 }
 
 impl ReferenceModel {
@@ -73,20 +85,34 @@ impl ReferenceModel {
         let pops: Vec<Held> = self.held.extract_if(.., |it| ids.contains(&it.id)).collect();
         let (mut returned, mut dropped) = (0, 0);
         for pop in pops.iter().rev() {
-            let elements =
-                if pop.undo.0 == "ZADD" { pop.undo.1.len() / 2 } else { pop.undo.1.len() };
-            *(if self.undo(pop) { &mut returned } else { &mut dropped }) += elements;
+            *(if self.undo(pop) { &mut returned } else { &mut dropped }) += pop.element_count();
         }
         Reply::List(vec![count(returned), count(dropped)])
     }
 
     /// Discards the held elements of `key` that the command `undo` would put back, if chosen.
     fn discard(&mut self, key: &Bytes, is_removed: impl Fn(&str, &Bytes) -> bool) {
+        self.discard_within(EDITED_ELEMENTS_MAX, key, is_removed);
+    }
+
+    /// Spares the requests that hold more than `elements_max` elements.
+    fn discard_within(
+        &mut self,
+        elements_max: usize,
+        key: &Bytes,
+        is_removed: impl Fn(&str, &Bytes) -> bool,
+    ) {
         if self.version < since::DISCARDED_POPS {
             return;
         }
-        for pop in self.held.iter_mut().filter(|it| it.database == self.selected && it.key == *key)
-        {
+        let mut elements: BTreeMap<PopId, usize> = BTreeMap::new();
+        for pop in self.held.iter().filter(|it| it.database == self.selected) {
+            *elements.entry(pop.id).or_default() += pop.element_count();
+        }
+        let is_reached = |pop: &&mut Held| {
+            pop.database == self.selected && pop.key == *key && elements[&pop.id] <= elements_max
+        };
+        for pop in self.held.iter_mut().filter(is_reached) {
             let (undo, words) = &mut pop.undo;
             // ZADD has an option, and then a score before each member.
             let (options, width) = if *undo == "ZADD" { (1, 2) } else { (0, 1) };
@@ -102,7 +128,7 @@ impl ReferenceModel {
 
     /// The key is deleted or overwritten.
     pub(super) fn discard_all(&mut self, key: &Bytes) {
-        self.discard(key, |_, _| true);
+        self.discard_within(usize::MAX, key, |_, _| true);
     }
 
     /// Call it after a command on one collection.
