@@ -1,8 +1,8 @@
 //! The binary's allocator, and the project's only unsafe code.
 //!
 //! mimalloc returns freed pages to the system, but keeps them mapped. `ulimit -d` and `ulimit -v`
-//! count mapped memory, so large blocks would use up such a limit while little memory is in use.
-//! Under these limits, large blocks therefore come from the system's allocator, which unmaps them.
+//! count mapped memory, so a burst of replies would use up such a limit for good. Under these
+//! limits, large blocks therefore come from the system's allocator, which unmaps them.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ptr;
@@ -11,8 +11,14 @@ use std::sync::LazyLock;
 use mimalloc::MiMalloc;
 use rustix::process::{Resource, getrlimit};
 
-/// mimalloc packs blocks up to about this size into pages that it reuses well.
-const SMALL_BLOCK_BYTES_MAX: usize = 80 * 1024;
+/// The range for the size of the largest small block. Below it, whole pages would waste too much.
+/// Above it, mimalloc does not reuse its pages well.
+const THRESHOLD_BYTES_MIN: u64 = 16 * 1024;
+const THRESHOLD_BYTES_MAX: u64 = 80 * 1024;
+
+/// Each large block is a mapping, and Linux allows a process about this many. So the threshold
+/// rises with the limit.
+const MAPPINGS_MAX: u64 = 65_536;
 
 /// The lower of the two limits. It is read only once, because each block must return to the
 /// allocator that it came from. Reading it allocates nothing.
@@ -23,7 +29,9 @@ pub static LIMIT_BYTES: LazyLock<Option<u64>> = LazyLock::new(|| {
 pub struct Allocator;
 
 fn uses_system(block_bytes: usize) -> bool {
-    block_bytes > SMALL_BLOCK_BYTES_MAX && LIMIT_BYTES.is_some()
+    let block_bytes = block_bytes as u64;
+    block_bytes > THRESHOLD_BYTES_MIN
+        && LIMIT_BYTES.is_some_and(|it| block_bytes > THRESHOLD_BYTES_MAX.min(it / MAPPINGS_MAX))
 }
 
 // SAFETY: Each call passes its caller's guarantees on to one of two sound allocators. The choice

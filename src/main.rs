@@ -23,8 +23,8 @@ const SMALL_RESERVATIONS: [(&str, &str); 7] = [
     ("MIMALLOC_ARENA_EAGER_COMMIT", "0"),
     ("MIMALLOC_ARENA_MAX_OBJECT_SIZE", "4MiB"),
     ("MALLOC_ARENA_MAX", "1"),
-    // `allocator::SMALL_BLOCK_BYTES_MAX`. glibc would otherwise keep freed blocks of up to 32 MiB.
-    ("MALLOC_MMAP_THRESHOLD_", "81920"),
+    // `allocator::THRESHOLD_BYTES_MIN`. glibc would otherwise keep freed blocks of up to 32 MiB.
+    ("MALLOC_MMAP_THRESHOLD_", "16384"),
     // Half of the mappings that Linux allows a process by default.
     ("MALLOC_MMAP_MAX_", "32768"),
     ("RUST_MIN_STACK", "524288"),
