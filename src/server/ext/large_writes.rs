@@ -168,6 +168,7 @@ impl Server {
         let last_index = self.raft.log().last_index();
         let result = match &turn {
             Turn::Own => self.propose_own(),
+            Turn::Forwarded(it) if self.gateway.is_superseded(it.from, it.incarnation) => Ok(()),
             Turn::Forwarded(forward) => self.propose_forwarded(forward),
         };
         let Err(blocked) = result else { return true };

@@ -61,6 +61,12 @@ impl Gateway {
         })
     }
 
+    /// Whether a later incarnation of the peer has forwarded anything in this term. The inbox then
+    /// counts that incarnation's sequence numbers, so no write of this one may be appended.
+    pub(crate) fn is_superseded(&self, from: ServerId, incarnation: u64) -> bool {
+        self.inboxes.get(&from).is_some_and(|inbox| inbox.incarnation > incarnation)
+    }
+
     /// Records that the core has appended a forwarded write.
     pub fn appended(&mut self, from: ServerId, request: RequestId) {
         if let Some(inbox) = self.inboxes.get_mut(&from) {

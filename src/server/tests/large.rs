@@ -65,11 +65,15 @@ fn large_requests_take_turns_while_small_ones_pass() {
 
 /// Has the follower `LEADER` forward its write number `part + 1`.
 fn forward(leader: &mut Server, part: u64, request: Request) {
+    forward_from(leader, 1, part, request);
+}
+
+fn forward_from(leader: &mut Server, incarnation: u64, part: u64, request: Request) {
     let mut command = command_of(request);
-    let id = RequestId { server: LEADER.0, incarnation: 1, sequence: part + 1 };
+    let id = RequestId { server: LEADER.0, incarnation, sequence: part + 1 };
     encoding::tag(&mut command.0, id, 1);
     let commands = vec![command];
-    let gateway = vec![PeerMessage::Forward { incarnation: 1, attempt: 1, part, commands }];
+    let gateway = vec![PeerMessage::Forward { incarnation, attempt: 1, part, commands }];
     leader.receive(LEADER, MessageBatch { raft: Vec::new(), gateway });
 }
 
@@ -133,6 +137,21 @@ fn a_large_write_waits_at_the_leader_and_small_ones_do_not_keep_it_out() {
     assert_eq!(commit(&mut leader, &mut machine), [0]);
     let sent = leader.take_outgoing(LEADER).gateway;
     assert!(!sent.iter().any(|it| matches!(it, PeerMessage::ForwardRefused { .. })));
+}
+
+/// The write's sequence number would make the new incarnation's first write look like a duplicate.
+#[test]
+fn a_waiting_write_is_dropped_once_its_sender_has_restarted() {
+    let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
+    commit(&mut leader, &mut machine);
+    leader.submit_requests([(ALICE, Slot(0), increment())]);
+    forward_from(&mut leader, 1, 0, large());
+    forward_from(&mut leader, 2, 1, increment()); // out of order, and so not accepted
+    assert_eq!(commit(&mut leader, &mut machine), [0; 0]);
+
+    let last_index = leader.raft().log().last_index();
+    forward_from(&mut leader, 2, 0, increment());
+    assert_eq!(leader.raft().log().last_index(), last_index.next());
 }
 
 #[test]
