@@ -257,8 +257,10 @@ fn run_session(
                 }
             }
             // A received byte is held at most twice (while the buffer grows), or as part of an
-            // argument.
-            assert!(session.held_bytes() <= ALLOCATED_PER_BYTE_MAX * bytes.len() + 64);
+            // argument. A transaction also holds the reply to a queued COMMAND, within its limit.
+            let has_reply = has_word(bytes, b"MULTI") && has_word(bytes, b"COMMAND");
+            let constant = if has_reply { ALLOCATED_CONSTANT } else { 64 };
+            assert!(session.held_bytes() <= ALLOCATED_PER_BYTE_MAX * bytes.len() + constant);
         }
         session.reclaim_buffer(&mut lent);
         assert!(lent.is_empty());
@@ -268,14 +270,17 @@ fn run_session(
     }
 }
 
+fn has_word(input: &[u8], word: &[u8]) -> bool {
+    input.windows(word.len()).any(|it| it.eq_ignore_ascii_case(word))
+}
+
 /// Feeds `input` to a session in one piece, and checks the peak allocation.
 fn check_allocation(input: &[u8], login: Login, encoded: &mut Vec<u8>) {
     ALLOCATOR.reset_peak_usage();
     let before = ALLOCATOR.current_usage();
     run_session(input, login, || input.len(), encoded);
     let allocated = ALLOCATOR.peak_usage().saturating_sub(before);
-    let has_docs = input.windows(4).any(|word| word.eq_ignore_ascii_case(b"DOCS"));
-    let docs = if has_docs { ALLOCATED_FOR_DOCS } else { 0 };
+    let docs = if has_word(input, b"DOCS") { ALLOCATED_FOR_DOCS } else { 0 };
     let max = ALLOCATED_PER_BYTE_MAX * input.len() + ALLOCATED_CONSTANT + docs;
     assert!(allocated <= max, "{allocated} bytes allocated for {}", input.escape_ascii());
 }
