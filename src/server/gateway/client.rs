@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use super::ext::growth::is_small;
 use super::ext::large;
 use super::ext::throttle::Window;
 use super::reads::applied_index;
@@ -168,6 +169,9 @@ impl Gateway {
     /// Adds an admitted request to the totals.
     pub(super) fn charge(&mut self, Footprint { bytes, growth, .. }: Footprint) {
         self.pending_growth += growth;
+        if is_small(growth) {
+            self.pending_small_growth += growth; // ext::growth
+        }
         match is_large(bytes) {
             false => self.pending_bytes += bytes,
             true => self.charge_large(bytes), // ext::large
@@ -178,6 +182,9 @@ impl Gateway {
 
     fn release(&mut self, Footprint { bytes, growth, .. }: Footprint) {
         self.pending_growth -= growth;
+        if is_small(growth) {
+            self.pending_small_growth -= growth; // ext::growth
+        }
         match is_large(bytes) {
             false => self.pending_bytes -= bytes,
             true => self.release_large(bytes), // ext::large

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::client::{ClientState, Stage};
+use super::ext::growth::is_small;
 use super::{ClientId, Gateway, RequestKind, Slot, is_large};
 use crate::kv::request::Growth;
 
@@ -23,7 +24,8 @@ impl Gateway {
     }
 
     fn check_totals(&self) {
-        let (mut requests, mut bytes, mut large_bytes, mut growth) = (0, 0, 0, Growth::NONE);
+        let (mut requests, mut bytes, mut large_bytes) = (0, 0, 0);
+        let (mut growth, mut small_growth) = (Growth::NONE, Growth::NONE);
         for (_, request) in self.clients.values().flat_map(|state| state.pending.iter()) {
             requests += 1;
             if request.stage != Stage::Waiting {
@@ -31,12 +33,16 @@ impl Gateway {
                 bytes += charged_bytes;
                 large_bytes += if is_large(request.footprint.bytes) { charged_bytes } else { 0 };
                 growth += request.footprint.growth;
+                if is_small(request.footprint.growth) {
+                    small_growth += request.footprint.growth;
+                }
             }
         }
         assert_eq!(self.pending_requests, requests, "every pending request is counted");
         assert_eq!(self.pending_bytes, bytes, "the size of every admitted request is counted");
         assert_eq!(self.pending_large_bytes, large_bytes, "every large request is counted");
         assert_eq!(self.pending_growth, growth, "the growth of every admitted write is counted");
+        assert_eq!(self.pending_small_growth, small_growth, "every small write is counted");
     }
 
     /// A client that has lost its turn would wait until its deadline.

@@ -122,6 +122,8 @@ pub struct Gateway {
     pending_large_bytes: usize,
     /// The most that the admitted writes can add to the store.
     pending_growth: Growth,
+    /// The part of `pending_growth` that small writes can add.
+    pending_small_growth: Growth,
     backpressure: Backpressure,
     throttle: WriteThrottle,
     writes: Writes,
@@ -160,6 +162,7 @@ impl Gateway {
             pending_bytes: 0,
             pending_large_bytes: 0,
             pending_growth: Growth::NONE,
+            pending_small_growth: Growth::NONE,
             backpressure: Backpressure::default(),
             throttle: WriteThrottle::default(),
             writes: Writes::default(),

@@ -28,6 +28,10 @@ fn extend(number: u64) -> Command {
     Command::SetRange { key: key(number), offset: MIB / 2, value, value_bytes_max: MIB }
 }
 
+fn set(number: u64) -> Command {
+    Command::set(key(number), Bytes::from(&[0; 100]), Condition::Always)
+}
+
 /// Applies everything that is in flight at once, and only then reports the size of the store.
 fn apply_all(gateway: &mut Gateway, machine: &mut StateMachine) {
     let mut batch = Vec::new();
@@ -96,13 +100,32 @@ fn reads_and_deletions_of_other_clients_pass_a_write_that_waits_for_the_window()
 }
 
 #[test]
+fn a_few_small_writes_pass_those_that_wait_for_the_window() {
+    let mut gateway = leader();
+    gateway.set_store_bytes(LIMIT_BYTES - 1);
+    (0..4).for_each(|slot| gateway.submit_request(ALICE, Slot(slot), write(extend(slot))));
+    (0..2000).for_each(|slot| gateway.submit_request(BOB, Slot(slot), write(set(100))));
+    apply_all(&mut gateway, &mut StateMachine::default());
+    let passed = gateway.drain_answers().iter().filter(|it| it.client == BOB).count();
+    assert!((100..400).contains(&passed), "{passed} writes have passed");
+}
+
+#[test]
+fn small_writes_that_keep_arriving_do_not_starve_one_that_exceeds_the_window() {
+    let mut gateway = leader();
+    gateway.set_store_bytes(LIMIT_BYTES - 1);
+    gateway.submit_request(BOB, Slot(0), write(set(100)));
+    gateway.submit_request(ALICE, Slot(0), write(extend(0)));
+    gateway.submit_request(BOB, Slot(1), write(set(100)));
+    apply_all(&mut gateway, &mut StateMachine::default());
+    assert_eq!(gateway.pending_requests(), 0);
+}
+
+#[test]
 fn ordinary_writes_do_not_wait_even_in_a_nearly_full_store() {
     let mut gateway = leader();
     gateway.set_store_bytes(LIMIT_BYTES - 1);
-    for slot in 0..200 {
-        let set = Command::set(key(slot), Bytes::from(&[0; 100]), Condition::Always);
-        gateway.submit_request(ALICE, Slot(slot), write(set));
-    }
+    (0..200).for_each(|slot| gateway.submit_request(ALICE, Slot(slot), write(set(slot))));
     apply_all(&mut gateway, &mut StateMachine::default());
     assert_eq!(gateway.pending_requests(), 0);
 }

@@ -2,8 +2,9 @@
 //! and so does a write beyond the window of `growth`.
 //!
 //! The waiting connections take turns, one request each, so a long pipeline does not delay a single
-//! request for long. No request passes one that is waiting, so small ones cannot starve a large
-//! one. A waiting request has had no effect, and its deadline runs from its arrival.
+//! request for long. A request passes a waiting one only if it takes nothing that the other needs,
+//! so small ones cannot starve a large one. A waiting request has had no effect, and its deadline
+//! runs from its arrival.
 
 use std::collections::VecDeque;
 
@@ -48,14 +49,13 @@ impl Gateway {
         fits
     }
 
-    /// Whether a new request may go ahead of the waiting ones. A request that cannot grow the store
-    /// may pass the writes of other connections that wait for the growth window, because it uses
-    /// none of that window.
+    /// Whether a new request may go ahead of the waiting ones. It may pass the writes of other
+    /// connections that wait for the growth window, if it does not need that window.
     fn has_next_turn(&self, client: ClientId, footprint: Footprint) -> bool {
         self.backpressure.turns.is_empty()
             || self.fits_beside_large(client, footprint.bytes)
             || self.backpressure.waits_for_growth
-                && footprint.growth == Growth::NONE
+                && self.fits_beside_window(footprint.growth)
                 && self.clients[&client].waiting.is_empty()
     }
 

@@ -5,6 +5,9 @@
 //! the meantime could add many times the limit. Each write therefore counts with the most that it
 //! can add. One that does not fit in the *window* waits (`backpressure`) until earlier ones have
 //! been applied. By then the store may be full, and the write is refused.
+//!
+//! One RESTORE or COPY can fill the window, and a line of them can take many seconds. So a few
+//! small writes may always be in flight besides. They keep no other write waiting.
 
 use crate::kv::request::Growth;
 use crate::server::gateway::Gateway;
@@ -16,21 +19,30 @@ const REMAINING_SPACE_DIVISOR: u64 = 8;
 /// and they should not have to go one at a time in a nearly full store.
 pub(in crate::server::gateway) const LIMIT_DIVISOR: u64 = 64;
 
-/// The smallest window, so that writes are still batched under a tiny limit.
-const WINDOW_BYTES_MIN: u64 = 64 * 1024;
+/// The most growth that counts as small, for one write or for several together.
+const SMALL_BYTES_MAX: u64 = 64 * 1024;
+
+pub(in crate::server::gateway) fn is_small(growth: Growth) -> bool {
+    // A copy is not small, whatever the size of the store.
+    growth.bytes_in(0) <= SMALL_BYTES_MAX
+}
 
 impl Gateway {
-    /// Whether a request with this `growth` need not wait. A write always fits if no other is in
-    /// flight. If the store is full, the write is refused instead of waiting.
+    /// Whether a request with this `growth` need not wait. Any write fits if those in flight add
+    /// little. If the store is full, the write is refused instead of waiting.
     pub(in crate::server::gateway) fn fits_growth_window(&self, growth: Growth) -> bool {
         let limit_bytes = self.options.store_bytes_max;
         let remaining_bytes = limit_bytes.saturating_sub(self.space.store_bytes);
-        let window_bytes = (remaining_bytes / REMAINING_SPACE_DIVISOR)
-            .max(limit_bytes / LIMIT_DIVISOR)
-            .max(WINDOW_BYTES_MIN);
+        let window_bytes =
+            (remaining_bytes / REMAINING_SPACE_DIVISOR).max(limit_bytes / LIMIT_DIVISOR);
         (self.pending_growth + growth).bytes_in(self.space.store_bytes) <= window_bytes
-            || growth == Growth::NONE
-            || self.pending_growth == Growth::NONE
+            || self.fits_beside_window(growth)
+            || is_small(self.pending_growth)
             || self.store_is_full()
+    }
+
+    /// Whether a request with this `growth` may be admitted however full the window is.
+    pub(in crate::server::gateway) fn fits_beside_window(&self, growth: Growth) -> bool {
+        growth == Growth::NONE || is_small(self.pending_small_growth + growth)
     }
 }

@@ -1,7 +1,7 @@
 //! A server that is about to be removed takes no more pops, because it could not confirm them.
 //!
-//! A refusal extends only to the rest of the pop's pipeline. A worker such as Celery's drops its
-//! job if it cannot record the job, and that attempt would have confirmed the pop.
+//! It still serves other requests, so that a worker such as Celery's can record the job that it
+//! has just popped. A refusal would make the worker drop the job, and the request has confirmed it.
 
 use crate::config::limits::TICK_MS;
 use crate::server::gateway::Gateway;
