@@ -111,6 +111,16 @@ fn a_few_small_writes_pass_those_that_wait_for_the_window() {
 }
 
 #[test]
+fn a_small_write_that_may_be_slow_waits_for_its_turn() {
+    let mut gateway = leader();
+    (0..2).for_each(|slot| gateway.submit_request(ALICE, Slot(slot), write(extend(slot))));
+    let append = Command::Append { key: key(100), value: Bytes::from("x"), value_bytes_max: MIB };
+    gateway.submit_request(BOB, Slot(0), write(append));
+    apply_all(&mut gateway, &mut StateMachine::default());
+    assert_eq!(gateway.pending_requests(), 2);
+}
+
+#[test]
 fn small_writes_that_keep_arriving_do_not_starve_one_that_exceeds_the_window() {
     let mut gateway = leader();
     gateway.set_store_bytes(LIMIT_BYTES - 1);

@@ -8,7 +8,6 @@
 
 use std::collections::VecDeque;
 
-use crate::kv::request::Growth;
 use crate::server::gateway::client::Stage;
 use crate::server::gateway::request::Footprint;
 use crate::server::gateway::{Answer, ClientId, Gateway, Refusal, RequestKind, Slot};
@@ -35,14 +34,13 @@ impl Gateway {
         client: ClientId,
         footprint: Footprint,
     ) -> bool {
-        let Footprint { bytes, growth, .. } = footprint;
-        !(self.has_next_turn(client, footprint) && self.can_admit(bytes, growth))
+        !(self.has_next_turn(client, footprint) && self.can_admit(footprint))
     }
 
     /// Whether a request fits now. If not, records why.
-    fn can_admit(&mut self, bytes: usize, growth: Growth) -> bool {
-        let has_capacity = self.has_capacity(bytes);
-        let fits = has_capacity && self.fits_growth_window(growth);
+    fn can_admit(&mut self, footprint: Footprint) -> bool {
+        let has_capacity = self.has_capacity(footprint.bytes);
+        let fits = has_capacity && self.fits_growth_window(footprint);
         if !fits {
             self.backpressure.waits_for_growth = has_capacity;
         }
@@ -55,7 +53,7 @@ impl Gateway {
         self.backpressure.turns.is_empty()
             || self.fits_beside_large(client, footprint.bytes)
             || self.backpressure.waits_for_growth
-                && self.fits_beside_window(footprint.growth)
+                && self.fits_beside_window(footprint)
                 && self.clients[&client].waiting.is_empty()
     }
 
@@ -101,7 +99,7 @@ impl Gateway {
                 let (slot, _) = state.waiting.front()?;
                 Some(state.pending.get(*slot)?.footprint)
             });
-            if needs.is_some_and(|it| !self.can_admit(it.bytes, it.growth)) {
+            if needs.is_some_and(|it| !self.can_admit(it)) {
                 return;
             }
             self.backpressure.turns.pop_front();

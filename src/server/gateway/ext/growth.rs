@@ -7,10 +7,12 @@
 //! been applied. By then the store may be full, and the write is refused.
 //!
 //! One RESTORE or COPY can fill the window, and a line of them can take many seconds. So a few
-//! small writes may always be in flight besides. They keep no other write waiting.
+//! small and fast writes may always be in flight besides. Slow ones may not, because each write in
+//! the line would then wait for a new batch of them.
 
-use crate::kv::request::Growth;
+use crate::kv::request::{Growth, WorkKind};
 use crate::server::gateway::Gateway;
+use crate::server::gateway::request::Footprint;
 
 /// The window is this fraction of the remaining space, because other servers admit writes too.
 const REMAINING_SPACE_DIVISOR: u64 = 8;
@@ -28,21 +30,23 @@ pub(in crate::server::gateway) fn is_small(growth: Growth) -> bool {
 }
 
 impl Gateway {
-    /// Whether a request with this `growth` need not wait. Any write fits if those in flight add
+    /// Whether a request need not wait for the window. Any write fits if those in flight add
     /// little. If the store is full, the write is refused instead of waiting.
-    pub(in crate::server::gateway) fn fits_growth_window(&self, growth: Growth) -> bool {
+    pub(in crate::server::gateway) fn fits_growth_window(&self, footprint: Footprint) -> bool {
         let limit_bytes = self.options.store_bytes_max;
         let remaining_bytes = limit_bytes.saturating_sub(self.space.store_bytes);
         let window_bytes =
             (remaining_bytes / REMAINING_SPACE_DIVISOR).max(limit_bytes / LIMIT_DIVISOR);
-        (self.pending_growth + growth).bytes_in(self.space.store_bytes) <= window_bytes
-            || self.fits_beside_window(growth)
+        (self.pending_growth + footprint.growth).bytes_in(self.space.store_bytes) <= window_bytes
+            || self.fits_beside_window(footprint)
             || is_small(self.pending_growth)
             || self.store_is_full()
     }
 
-    /// Whether a request with this `growth` may be admitted however full the window is.
-    pub(in crate::server::gateway) fn fits_beside_window(&self, growth: Growth) -> bool {
-        growth == Growth::NONE || is_small(self.pending_small_growth + growth)
+    /// Whether a request may be admitted however full the window is.
+    pub(in crate::server::gateway) fn fits_beside_window(&self, footprint: Footprint) -> bool {
+        let Footprint { growth, kind, .. } = footprint;
+        growth == Growth::NONE
+            || kind == WorkKind::NONE && is_small(self.pending_small_growth + growth)
     }
 }
