@@ -113,7 +113,9 @@ fn a_few_small_writes_pass_those_that_wait_for_the_window() {
 #[test]
 fn a_small_write_that_may_be_slow_waits_for_its_turn() {
     let mut gateway = leader();
-    (0..2).for_each(|slot| gateway.submit_request(ALICE, Slot(slot), write(extend(slot))));
+    // Not SETRANGE, because the throttle would hold the APPEND back behind it in any case.
+    let copy = Command::Copy { key: key(0), new_key: key(1), replace: false };
+    (0..2).for_each(|slot| gateway.submit_request(ALICE, Slot(slot), write(copy.clone())));
     let append = Command::Append { key: key(100), value: Bytes::from("x"), value_bytes_max: MIB };
     gateway.submit_request(BOB, Slot(0), write(append));
     apply_all(&mut gateway, &mut StateMachine::default());
