@@ -35,7 +35,7 @@ CORRECTED = {
 # With these errors a server declines a valid request, so a later build may serve it.
 DECLINED = re.compile(rb"OOM|NOSPACE|TOOBIG|TRYAGAIN|ERR this long read")
 
-# The commands of cluster version 9, which none of the releases has.
+# The commands of cluster version 9, which the releases before 0.2.0 lack.
 UNRELEASED = re.compile(r"GEO.*|HP?(EXPIRE.*|TTL)|HPERSIST|HGETDEL|HGETEX|HSETEX|MSETEX")
 
 
