@@ -51,10 +51,11 @@ pub struct Redis {
 pub enum RedeliverPops {
     /// `false`
     Never,
-    /// `"on_failure"`: if its client cannot have it, or its server fails soon after the pop.
+    /// `"on_failure"`: only after a blocking pop outside a transaction, and only if its client
+    /// cannot have it, or its server fails soon after the pop.
     #[default]
     OnFailure,
-    /// `true`: whenever its client may not have received it.
+    /// `true`: after any pop, whenever its client may not have received it.
     InDoubt,
 }
 

@@ -40,15 +40,17 @@ impl ClusterVersion {
     /// Keeps the store, the table of ONCE and the tombstones within the smallest member's memory.
     /// Adds leases and locks for clients.
     pub const V8: ClusterVersion = ClusterVersion(8);
-    /// Lets servers hold every pop by default, and makes them prove a secret to each other.
+    /// Lets servers hold pops by default, and makes them prove a secret to each other.
     pub const V9: ClusterVersion = ClusterVersion(9);
+    /// Lets any write confirm the held pops of its connection.
+    pub const V10: ClusterVersion = ClusterVersion(10);
     /// The highest version that this build supports.
     ///
     /// After you raise it, the build fails until `DIRECTORY_FORMAT_MAX` is raised too, which keeps
     /// older binaries out of the data directory. Add a golden log for the new version to
     /// `tests/storage/golden/replay.rs`, and add the released version to `RELEASED` in
     /// `src/sim/world/release.rs`, so that the simulator upgrades from it.
-    pub const LATEST: ClusterVersion = ClusterVersion::V9;
+    pub const LATEST: ClusterVersion = ClusterVersion::V10;
 
     /// Whether every rule that this build knows holds at this version.
     pub(crate) fn is_latest(self) -> bool {

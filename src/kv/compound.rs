@@ -8,7 +8,7 @@ use super::execution::{Exceeded, Execution};
 use super::machine::StateMachine;
 use super::reply::Reply;
 use super::request::encoding::{Annotated, Header};
-use super::request::{Action, PopHold, Proposal, Statement, StoreLimit};
+use super::request::{Action, Proposal, Statement, StoreLimit};
 use super::scripting::{self, Scripting};
 use super::store::{EntryContext, Host, PopId};
 
@@ -23,13 +23,11 @@ impl StateMachine {
             return Reply::error("ERR this command needs cluster version 7");
         }
         entry.store_limit = annotations.limit;
-        if let Some(PopHold { number, confirmed }) = annotations.hold {
-            let host = Host { server: request.server, incarnation: request.incarnation };
-            for number in confirmed {
-                self.databases.confirm_pop(PopId { host, number });
-            }
-            entry.pop_id = Some(PopId { host, number });
+        let host = Host { server: request.server, incarnation: request.incarnation };
+        for number in annotations.confirmed {
+            self.databases.confirm_pop(PopId { host, number });
         }
+        entry.pop_id = annotations.hold.map(|number| PopId { host, number });
         self.execute_compound(entry, revision, proposal)
     }
 

@@ -15,6 +15,7 @@ use super::client::reply_queue::ReplyQueue;
 use super::client::{Client, Connection};
 use super::context::Node;
 use super::error::ServeError;
+use super::ext::redelivery::stopping::UnsettledPops;
 use super::ext::sentinel::connection::SentinelClient;
 use super::ext::{
     backups, blocking, client_list, dashboard, feed, membership, monitor, pubsub, redelivery,
@@ -51,11 +52,15 @@ pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Insta
     Connection::new(id, session, limits, &node.settings, replies, features).with_users(&node.auth)
 }
 
-/// A driver has advanced the connection once.
-pub fn turn_ended(node: &Node, client: &Client, report: &TurnReport, now: Instant) {
-    if report.has_pop_to_check {
-        redelivery::receipts::check(node, client, Default::default(), now);
+/// A driver is about to advance the connection, with new input or without.
+pub fn turn_begins(node: &Node, client: &Client, has_input: bool, now: Instant) {
+    if client.socket.awaits_receipt.load(Relaxed) {
+        redelivery::receipts::before_parsing(node, client, has_input, now);
     }
+}
+
+/// A driver has advanced the connection once.
+pub fn turn_ended(node: &Node, report: &TurnReport) {
     node.stats.count_requests(report.requests_parsed);
 }
 
@@ -202,6 +207,7 @@ pub fn tick(node: &Node, now: Instant, has_ticked: bool) -> Due {
     node.stats.tick(now);
     pubsub::tick(node, !node.tracking.is_idle());
     redelivery::tick(node);
+    node.blocking.are_pops_paused.store(redelivery::stopping::is_leaving(node), Relaxed);
     node.server.read(|server| node.settings.store_limit.follow_limits(server.gateway()));
     Due { feeds: feed::tick(node), has_waits: node.blocking.tick(node.health()) }
 }
@@ -265,14 +271,24 @@ pub fn stopping(node: &Node) {
     node.faults.stop();
 }
 
+/// Returns a function that says whether a graceful shutdown should wait before it moves any client.
+pub fn before_clients_leave(node: &Node) -> impl FnMut() -> bool {
+    let has_workers = node.blocking.update(|waiters| waiters.was_used());
+    let mut pops = UnsettledPops::once_paused(node, has_workers);
+    move || pops.remain(node)
+}
+
 /// The server is about to refuse all requests. Returns whether it should wait for clients to leave.
 pub fn send_clients_away(node: &Node) -> bool {
+    blocking::dismiss_paused(node);
     sentinel::send_away::before_stop(node)
 }
 
-/// Whether a graceful shutdown should wait, although all requests are answered.
-pub fn has_unfinished_work(node: &Node) -> bool {
-    redelivery::settler::has_unsettled_pops(node)
+/// Returns a function that says whether a graceful shutdown should wait, although all requests are
+/// answered.
+pub fn before_exit(node: &Node) -> impl FnMut() -> bool {
+    let mut pops = UnsettledPops::at_first_check();
+    move || pops.remain(node)
 }
 
 /// A graceful shutdown has ended with `result`. Returns what the server exits with.

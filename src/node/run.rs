@@ -132,13 +132,14 @@ fn stop(
     node.links.say_goodbye();
     let mut output = LastOutput::default();
     let hooks = shutdown::Hooks {
+        must_keep_clients: &mut events::before_clients_leave(node),
         // Until the leadership has moved, the other servers name this one to new connections.
         send_clients_away: &|| {
             port.stop_accepting();
             events::send_clients_away(node)
         },
         pass_on_output: &mut || output.pass_on(node),
-        has_unfinished_work: &|| events::has_unfinished_work(node),
+        has_unfinished_work: &mut events::before_exit(node),
     };
     let result =
         shutdown::stop_gracefully(&node.server, &node.links, &node.clients, hooks, reasons);

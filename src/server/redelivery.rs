@@ -5,7 +5,7 @@
 //! machine *holds* the popped elements under that number.
 //!
 //! ```text
-//!         begin               mark_received             the next pop, or `settle`
+//!         begin               mark_received            the next write, or `settle`
 //! ledger ──────▶ in transit ───────────────▶ received ──────────────────────────▶ confirmed
 //!                     │ abandon, or a crash
 //!                     └────────────────────▶ not in the ledger ───── `settle` ──▶ returned
@@ -14,7 +14,8 @@
 //! No message reports a lost reply. Instead, [`PopLedger::settle`] periodically compares the held
 //! pops with the ledger, and returns those that the ledger does not know. That one rule covers a
 //! closed connection, a restart, and a pop that commits long after its client got `UNKNOWN`. The
-//! leader returns the pops of the servers that cannot do so themselves.
+//! leader returns the pops of a server that has died, and after [`HELD_MS_MAX`] those of a server
+//! that is merely silent. A silent server may only be stalled, and still deliver its replies.
 //!
 //! Invariants:
 //!
@@ -26,20 +27,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Contact, Server};
 use crate::kv::commands::Settlement;
-use crate::kv::request::{PopHold, Statement};
+use crate::kv::request::Statement;
 use crate::kv::store::{HeldPop, HeldPops, Host, PopId};
 use crate::raft::types::ServerId;
 use crate::server::gateway::ClientId;
 
-/// The leader returns any pop that has been held for this long. Its server may be in contact and
-/// yet unable to settle it, for example because its disk hangs.
+/// The leader returns the pops of another server once they have all been held for this long. That
+/// server may be frozen or cut off, or in contact and yet unable to settle them.
 pub(crate) const HELD_MS_MAX: u64 = 30_000;
 
 /// A server renews a pop of a slow reader at this age, so that the leader does not return it.
-const RENEWED_AFTER_MS: u64 = HELD_MS_MAX / 3;
-
-/// The most confirmations that ride on one pop.
-const CONFIRMATIONS_PER_POP_MAX: usize = 256;
+pub(crate) const RENEWED_AFTER_MS: u64 = HELD_MS_MAX / 3;
 
 /// One settlement takes no further pop once it has this much, which keeps its entry fast.
 const SETTLED_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -55,30 +53,37 @@ pub(crate) struct PopLedger {
     newly_received: BTreeSet<u64>,
     /// Those that were received earlier, and may still be held.
     received: BTreeSet<u64>,
-    /// The confirmations that wait for the next pop.
-    unsent: Vec<u64>,
 }
 
 /// What a server knows about its cluster when it settles pops.
 pub(crate) struct SettlementContext {
     own: Host,
     now_ms: u64,
-    /// On the leader, the members that have not fallen silent.
-    pub(super) live_servers: Option<BTreeSet<u32>>,
+    /// On the leader, the servers whose processes have ended.
+    dead_servers: BTreeSet<u32>,
+    /// This server leads, and the others have had time to settle their pops since the last outage.
+    pub(crate) returns_overdue_pops: bool,
     /// The clients that can still get their replies, however long that takes.
     pub(crate) reachable_clients: BTreeSet<ClientId>,
 }
 
+/// The result of [`PopLedger::settle`].
+pub(crate) struct Decisions {
+    /// What to propose, in order.
+    pub(crate) settlements: Vec<Settlement>,
+    /// The clients with a pop in transit that is older than [`RENEWED_AFTER_MS`].
+    pub(crate) clients_with_old_pops: BTreeSet<ClientId>,
+}
+
 impl PopLedger {
-    /// Numbers a client's pop. Returns what its entry must carry.
-    pub(crate) fn begin(&mut self, client: ClientId, statements: &[Statement]) -> PopHold {
+    /// Returns the number under which a client's pop is to be held. The first is 1.
+    pub(crate) fn begin(&mut self, client: ClientId, statements: &[Statement]) -> u64 {
         let pops = statements.iter().filter(|it| it.pops());
         let bytes = pops.map(|it| HeldPop::OVERHEAD_BYTES + it.bytes()).sum();
         self.in_transit_bytes += bytes;
         self.last_number += 1;
         self.in_transit.insert(self.last_number, (client, bytes));
-        let first = self.unsent.len().saturating_sub(CONFIRMATIONS_PER_POP_MAX);
-        PopHold { number: self.last_number, confirmed: self.unsent.drain(first..).collect() }
+        self.last_number
     }
 
     /// The memory of the pops in transit, here and in the store, apart from their elements.
@@ -90,7 +95,6 @@ impl PopLedger {
     pub(crate) fn mark_received(&mut self, number: u64) {
         self.end_transit(number);
         self.newly_received.insert(number);
-        self.unsent.push(number);
     }
 
     /// The client will get no element from this pop, or nobody can know whether it has.
@@ -112,71 +116,84 @@ impl PopLedger {
         self.in_transit.values().map(|(client, _)| *client).collect()
     }
 
-    /// What to propose, in order. `held` must have been read after the previous call, so that it
+    /// Decides about each held pop. `held` must have been read after the previous call, so that it
     /// shows every pop that was received before that call and is not settled.
-    pub(crate) fn settle(
-        &mut self,
-        held: &[HeldPops],
-        context: &SettlementContext,
-    ) -> Vec<Settlement> {
-        let (mut confirmed, mut returned, mut renewed) = (Vec::new(), Vec::new(), Vec::new());
+    pub(crate) fn settle(&mut self, held: &[HeldPops], context: &SettlementContext) -> Decisions {
+        let mut confirmed = Vec::new();
+        let mut renewed = Vec::new();
+        let mut returned = Vec::new();
+        let mut clients_with_old_pops = BTreeSet::new();
+        let overdue_hosts = context.overdue_hosts(held);
         for (id, pop) in held.iter().flat_map(HeldPops::iter) {
             let is_own = id.host == context.own;
             if is_own && self.received.contains(&id.number) {
                 confirmed.push((id, pop));
             } else if is_own && self.newly_received.contains(&id.number) {
-                // Its confirmation will probably ride on another pop.
-            } else if is_own && self.can_still_arrive(id.number, context) {
-                if context.now_ms.saturating_sub(pop.popped_ms) > RENEWED_AFTER_MS {
-                    renewed.push((id, pop));
+                // The next write of its connection will probably carry the confirmation.
+            } else if is_own && let Some(client) = self.client_in_transit(id.number) {
+                if context.age_ms(pop) > RENEWED_AFTER_MS {
+                    clients_with_old_pops.insert(client);
+                    if context.reachable_clients.contains(&client) {
+                        renewed.push((id, pop));
+                    }
                 }
-            } else if self.is_abandoned(id, context.own) || context.leader_must_return(id, pop) {
-                returned.push((id, pop));
+            } else {
+                let is_abandoned = id.host.server == context.own.server;
+                let has_died = context.dead_servers.contains(&id.host.server);
+                if is_abandoned || has_died || overdue_hosts.contains(&id.host) {
+                    returned.push((id, pop));
+                }
             }
         }
-        self.unsent.retain(|number| self.newly_received.contains(number));
         self.received = std::mem::take(&mut self.newly_received);
         self.received.extend(confirmed.iter().map(|(id, _)| id.number));
-        let confirm = next_batch(confirmed).map(Settlement::Confirm);
-        let renew = next_batch(renewed).map(Settlement::Renew);
-        [confirm, next_batch(returned).map(Settlement::Return), renew]
-            .into_iter()
-            .flatten()
-            .collect()
+        let settlements = [
+            next_batch(confirmed).map(Settlement::Confirm),
+            next_batch(renewed).map(Settlement::Renew),
+            next_batch(returned).map(Settlement::Return),
+        ];
+        Decisions {
+            settlements: settlements.into_iter().flatten().collect(),
+            clients_with_old_pops,
+        }
     }
 
-    fn can_still_arrive(&self, number: u64, context: &SettlementContext) -> bool {
-        let pop = self.in_transit.get(&number);
-        pop.is_some_and(|(client, _)| context.reachable_clients.contains(client))
-    }
-
-    /// Whether a pop that was not received is one of this server's that never will be.
-    fn is_abandoned(&self, PopId { host, number }: PopId, own: Host) -> bool {
-        let is_in_transit = host == own && self.in_transit.contains_key(&number);
-        host.server == own.server && !is_in_transit
+    fn client_in_transit(&self, number: u64) -> Option<ClientId> {
+        self.in_transit.get(&number).map(|(client, _)| *client)
     }
 }
 
 impl SettlementContext {
-    fn leader_must_return(&self, id: PopId, pop: &HeldPop) -> bool {
-        let Some(live_servers) = &self.live_servers else { return false };
-        let is_overdue = self.now_ms.saturating_sub(pop.popped_ms) > HELD_MS_MAX;
-        is_overdue || !live_servers.contains(&id.host.server)
+    fn age_ms(&self, pop: &HeldPop) -> u64 {
+        self.now_ms.saturating_sub(pop.popped_ms)
+    }
+
+    /// The servers whose newest pop is overdue. If each pop returned as soon as it was overdue, the
+    /// oldest would return first, and a list would get its elements back in reverse.
+    fn overdue_hosts(&self, held: &[HeldPops]) -> BTreeSet<Host> {
+        let mut is_overdue: BTreeMap<Host, bool> = BTreeMap::new();
+        if self.returns_overdue_pops {
+            for (id, pop) in held.iter().flat_map(HeldPops::iter) {
+                *is_overdue.entry(id.host).or_insert(true) &= self.age_ms(pop) > HELD_MS_MAX;
+            }
+        }
+        is_overdue.into_iter().filter(|(_, is_overdue)| *is_overdue).map(|(host, _)| host).collect()
     }
 }
 
 impl Server {
-    pub(crate) fn settlement_context(&self) -> SettlementContext {
-        let id = self.raft.id();
-        let is_live = |server: &_| self.contact(*server).is_some_and(|it| it != Contact::Silent);
-        // A new leader has yet to make peers of the servers that do not vote.
-        let placed = self.roster().iter().map(|record| ServerId(record.server));
-        let live =
-            || self.raft.peers().chain([id]).chain(placed).filter(is_live).map(|it| it.0).collect();
+    /// The hosts of the `refusing` servers have refused the last attempt to connect to them.
+    pub(crate) fn settlement_context(&self, refusing: &[ServerId]) -> SettlementContext {
+        let is_leader = self.raft.is_leader();
+        // A server whose own connection still works is alive, whatever a firewall has answered.
+        let is_silent = |server| self.contact(server).is_none_or(|it| it == Contact::Silent);
+        let suspects = refusing.to_vec();
+        let dead_servers = suspects.into_iter().filter(|server| is_leader && is_silent(*server));
         SettlementContext {
-            own: Host { server: id.0, incarnation: self.gateway.incarnation() },
+            own: Host { server: self.raft.id().0, incarnation: self.gateway.incarnation() },
             now_ms: self.log_time().0,
-            live_servers: self.raft.is_leader().then(live),
+            dead_servers: dead_servers.map(|server| server.0).collect(),
+            returns_overdue_pops: is_leader,
             reachable_clients: BTreeSet::new(),
         }
     }
@@ -208,7 +225,7 @@ mod tests {
         let call = Call::new(b"LPOP", vec![vec![0; 100_000].into()], 0);
         let pop = [Statement::in_first(Action::Call(call.expect("it is in the table")))];
         let mut ledger = PopLedger::default();
-        (0..3).for_each(|_| drop(ledger.begin(ClientId(1), &pop)));
+        assert_eq!([(); 3].map(|()| ledger.begin(ClientId(1), &pop)), [1, 2, 3]);
         assert_eq!(ledger.in_transit_bytes() / 100_000, 3);
         ledger.mark_received(1);
         ledger.abandon(2);

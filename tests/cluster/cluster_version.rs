@@ -31,14 +31,14 @@ fn the_version_waits_for_a_member_that_has_never_run() {
     let mut client = Connection::open(&cluster.address(leader));
     assert_eq!(client.call("SET key value"), "+OK");
     assert!(client.call("TIME").starts_with("-ERR TIME needs cluster version 6"));
-    let waiting = "cluster version 1; 9 waits for n3 (older, or down)";
+    let waiting = "cluster version 1; 10 waits for n3 (older, or down)";
     assert_eq!(last_status_line(&cluster, leader), waiting);
     assert_eq!(directory_format(&cluster, leader), 2, "an older binary may still open it");
 
     cluster.serve(3);
     for id in 1..=3 {
         wait_for("the version rises, and older binaries are kept out", REPLY_TIMEOUT, || {
-            let is_raised = last_status_line(&cluster, id) == "cluster version 9";
+            let is_raised = last_status_line(&cluster, id) == "cluster version 10";
             (is_raised && directory_format(&cluster, id) == 10).then_some(())
         });
     }
@@ -261,6 +261,16 @@ fn a_directory_of_cluster_version_9_is_served_and_returns_its_held_pop() {
     assert_eq!(client.request("MGET before after"), ["*2", "+snapshot", "+log"]);
     let has_returned = || (client.integer("SISMEMBER jobs a") == 1).then_some(());
     wait_for("the member returns", REPLY_TIMEOUT, has_returned);
+}
+
+#[test]
+fn a_directory_of_cluster_version_10_returns_only_the_pop_that_no_write_has_confirmed() {
+    let cluster = with_fixture("cluster-10");
+    cluster.serve(1);
+    let mut client = Connection::open(&cluster.address(cluster.leader()));
+    assert_eq!(client.request("MGET before after"), ["*2", "+snapshot", "+log"]);
+    wait_for("a job returns", REPLY_TIMEOUT, || (client.integer("LLEN jobs") > 0).then_some(()));
+    assert_eq!(client.request("LRANGE jobs 0 -1"), ["*1", "+unconfirmed"]);
 }
 
 #[test]

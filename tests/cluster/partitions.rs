@@ -87,7 +87,7 @@ impl Network {
         }
     }
 
-    fn cluster(&self) -> Cluster {
+    pub fn cluster(&self) -> Cluster {
         self.cluster_at(|id| format!("{}.{id}", self.subnet))
     }
 
@@ -145,6 +145,27 @@ impl Network {
             let queue = format!("dev eth0 root tbf rate {rate} burst 32kbit latency 10s");
             run_ip(&format!("netns exec {namespace} tc qdisc add {queue}"));
         }
+    }
+
+    /// Loses the packets between the clients and this server, without any sign at either end.
+    pub fn cut_clients(&self, id: usize) {
+        let Network { tag, subnet, .. } = self;
+        let nowhere = "lladdr 02:00:00:00:00:01 nud permanent";
+        run_ip(&format!("-n {} neigh replace {subnet}.254 dev eth0 {nowhere}", self.namespace(id)));
+        run_ip(&format!("neigh replace {subnet}.{id} dev {tag}b {nowhere}"));
+    }
+
+    /// Like `cut_clients`, and the server's system knows that it cannot send.
+    pub fn withdraw_route_to_clients(&self, id: usize) {
+        self.cut_clients(id);
+        self.cut(id, 254);
+    }
+
+    pub fn reconnect_clients(&self, id: usize) {
+        let Network { tag, subnet, .. } = self;
+        run_ip(&format!("-n {} neigh del {subnet}.254 dev eth0", self.namespace(id)));
+        run_ip(&format!("neigh del {subnet}.{id} dev {tag}b"));
+        self.heal();
     }
 
     fn heal(&self) {

@@ -242,19 +242,21 @@ fn pipelined_histories_hold_across_transfers_kills_and_a_lost_majority() {
 }
 
 #[test]
-fn a_batch_that_is_sent_and_closed_runs_to_its_end_and_pops_nothing() {
+fn a_batch_that_is_sent_and_closed_runs_to_its_end_but_for_its_blocking_pops() {
     let cluster = Cluster::start(1);
     let mut observer = cluster.client(1);
+    // Each request is sent twice. The number is the length that it leaves.
     let requests = [
-        "LPOP waiting",
-        "BLPOP waiting 0",
-        "MULTI\nRPOP waiting\nINCR transactions\nEXEC",
-        "SET first 1 NX EX 600",
-        "RPOPLPUSH waiting waiting",
-        "EVAL \"return redis.call('HSET', 'door', 'lock', 'none')\" 0",
+        ("LPOP waiting", 5),
+        ("BLPOP waiting 0", 5),
+        ("MULTI\nRPOP waiting\nINCR transactions\nEXEC", 3),
+        ("MULTI\nBLPOP waiting 0\nINCR transactions\nEXEC", 1),
+        ("SET first 1 NX EX 600", 1),
+        ("RPOPLPUSH waiting waiting", 1),
+        ("EVAL \"return redis.call('HSET', 'door', 'lock', 'none')\" 0", 1),
     ];
-    assert_eq!(observer.retry("RPUSH waiting job"), ":1");
-    for (round, request) in (1..).zip(requests) {
+    assert_eq!(observer.retry("RPUSH waiting a b c d e f g"), ":7");
+    for (round, (request, left)) in (1..).zip(requests) {
         let pushes = "RPUSH jobs job\n".repeat(300);
         let batch = format!("{pushes}{request}\n{pushes}{request}\nGET a\nINCR finished\n");
         let mut client = Connection::open(&cluster.address(1));
@@ -264,17 +266,17 @@ fn a_batch_that_is_sent_and_closed_runs_to_its_end_and_pops_nothing() {
         cluster.resume(1);
         wait_for(request, REPLY_TIMEOUT, || {
             let replies = ["GET finished", "LLEN waiting"].map(|it| observer.retry(it));
-            (replies == [format!("+{round}"), ":1".to_owned()]).then_some(())
+            (replies == [format!("+{round}"), format!(":{left}")]).then_some(())
         });
     }
     let replies =
         ["LLEN jobs", "GET transactions", "EXISTS first door"].map(|it| observer.retry(it));
-    assert_eq!(replies, [":3600", "+2", ":2"]);
+    assert_eq!(replies, [":4200", "+4", ":2"]);
 
     // As in Redis, nothing is executed behind a command that blocks.
     let pushes = "RPUSH jobs job\n".repeat(300);
     Connection::open(&cluster.address(1))
         .send(&format!("{pushes}BLPOP nothing 0\nDEL jobs\nGET a\nSET b 1\n"));
     cluster.wait_for_log(1, "at least 2 writes that it had sent were not executed");
-    assert_eq!(observer.retry("LLEN jobs"), ":3900");
+    assert_eq!(observer.retry("LLEN jobs"), ":4500");
 }

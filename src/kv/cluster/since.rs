@@ -141,3 +141,8 @@ pub(crate) const FUNCTIONS: ClusterVersion = ClusterVersion::V9;
 pub(crate) const FIELD_DEADLINES: ClusterVersion = ClusterVersion::V9;
 /// The server reports Redis 7.4, also to scripts.
 pub(crate) const REDIS_7_4: ClusterVersion = ClusterVersion::V9;
+
+// Version 10.
+
+/// A write that is not itself held may confirm held pops.
+pub(crate) const CONFIRMING_WRITES: ClusterVersion = ClusterVersion::V10;

@@ -18,7 +18,7 @@ use crate::kv::collections::{CollectionType, List, Set, SortedSet};
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Call, Proposal, Statement};
-use crate::kv::store::{Databases, EntryContext, HeldPop, PopId, PopOrigin};
+use crate::kv::store::{Databases, EntryContext, HeldPop, Host, PopId, PopOrigin};
 
 pub(super) const COMMANDS: &[CommandRow] = commands! {
     // It is never refused: the store has counted the elements while they were held.
@@ -42,6 +42,9 @@ pub(crate) enum Settlement {
     Return(Vec<PopId>),
     /// The replies wait for slow readers, so the pops must not become overdue.
     Renew(Vec<PopId>),
+    /// Changes nothing. Once this server has applied it, it has also applied every pop that was
+    /// on its way into the log before.
+    Barrier(Host),
 }
 
 impl Settlement {
@@ -51,6 +54,8 @@ impl Settlement {
             Settlement::Confirm(ids) => ("CONFIRM", ids),
             Settlement::Return(ids) => ("RETURN", ids),
             Settlement::Renew(ids) => ("RENEW", ids),
+            // Pops are numbered from 1.
+            Settlement::Barrier(host) => ("CONFIRM", vec![PopId { host, number: 0 }]),
         };
         let numbers = |id: PopId| [id.host.server.into(), id.host.incarnation, id.number];
         let mut words = vec![Bytes::from(verb)];

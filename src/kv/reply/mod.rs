@@ -124,6 +124,11 @@ impl Reply {
         }
     }
 
+    /// Whether this reply to a pop, or to a transaction with one, can contain an element.
+    pub(crate) fn may_have_popped(&self) -> bool {
+        matches!(self, Reply::Value(_)) || !self.children().is_empty()
+    }
+
     /// The total size of the keys and values in the reply. The budget of an entry is charged with
     /// it, so it is part of the log format.
     pub(crate) fn bytes(&self) -> usize {

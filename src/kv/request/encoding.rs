@@ -6,8 +6,9 @@
 //!        12  sequence number  u64
 //!        20  low-water mark   u64: the lowest sequence number the gateway is waiting for
 //!        28  0x7e revision    of the user who sent the request; left out if it is 0
-//!            0x7a PopHold     optional before a Proposal, from cluster version 7 on
-//!            0x7b StoreLimit  likewise
+//!            0x7a number of a held pop, and the numbers of confirmed pops, or
+//!            0x79 only the numbers of confirmed pops, from cluster version 10 on
+//!            0x7b StoreLimit  these annotations are optional, and precede a Proposal
 //!            0x00 Command     one command in database 0, or
 //!            0x7c Proposal    any other write, or
 //!            0x7d UserChange
@@ -36,7 +37,7 @@ use thiserror::Error;
 
 use self::bounded::Decoder;
 pub(crate) use self::failed::failed_in_place_of;
-use super::{Action, Annotations, Command, Proposal, RequestId, Statement};
+use super::{Action, Annotations, Command, Proposal, RequestId, Statement, StoreLimit};
 use crate::config::limits::ARGUMENTS_CEILING;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, Control, since};
@@ -47,6 +48,7 @@ use crate::kv::users::UserChange;
 pub const HEADER_BYTES: usize = 28;
 
 const COMMAND_TAG: u8 = 0x00;
+const CONFIRM_TAG: u8 = 0x79;
 const HOLD_TAG: u8 = 0x7a;
 const LIMIT_TAG: u8 = 0x7b;
 const PROPOSAL_TAG: u8 = 0x7c;
@@ -155,14 +157,27 @@ pub(crate) fn encode_annotated(
     revision: u64,
     annotations: &Annotations,
 ) -> ByteView {
-    let body = (PROPOSAL_TAG, proposal);
-    match (&annotations.hold, annotations.limit) {
-        (None, None) => encode(proposal, revision),
-        (None, Some(limit)) => encode_body(revision, &(LIMIT_TAG, limit, body)),
-        (Some(hold), None) => encode_body(revision, &(HOLD_TAG, hold, body)),
-        (Some(hold), Some(limit)) => {
-            encode_body(revision, &(HOLD_TAG, hold, LIMIT_TAG, limit, body))
+    let Annotations { hold, confirmed, limit } = annotations;
+    match hold {
+        Some(number) => encode_after((HOLD_TAG, number, confirmed), *limit, proposal, revision),
+        None if !confirmed.is_empty() => {
+            encode_after((CONFIRM_TAG, confirmed), *limit, proposal, revision)
         }
+        None if limit.is_some() => encode_after((), *limit, proposal, revision),
+        None => encode(proposal, revision),
+    }
+}
+
+/// Encodes a write behind the annotation about its `pops`, and behind its limit.
+fn encode_after(
+    pops: impl Serialize,
+    limit: Option<StoreLimit>,
+    proposal: &Proposal,
+    revision: u64,
+) -> ByteView {
+    match limit {
+        Some(limit) => encode_body(revision, &(pops, LIMIT_TAG, limit, PROPOSAL_TAG, proposal)),
+        None => encode_body(revision, &(pops, PROPOSAL_TAG, proposal)),
     }
 }
 
@@ -237,7 +252,7 @@ pub fn decode(command: &ByteView) -> Result<EntryBody, DecodeError> {
         [USER_CHANGE_TAG, change @ ..] => {
             decode_exactly(change).map(|change| EntryBody::UserChange(header, change))
         }
-        [HOLD_TAG | LIMIT_TAG, ..] => {
+        [CONFIRM_TAG | HOLD_TAG | LIMIT_TAG, ..] => {
             decode_annotated(command, body).map(|it| EntryBody::Annotated(header, Box::new(it)))
         }
         _ => decode_proposal(command, body).map(|proposal| EntryBody::Proposal(header, proposal)),
@@ -257,9 +272,15 @@ pub(crate) fn decode_committed(index: u64, command: &ByteView) -> EntryBody {
 }
 
 fn decode_annotated(command: &ByteView, body: &[u8]) -> Option<Annotated> {
-    let (hold, body) = split_annotation(HOLD_TAG, body)?;
+    let (hold, confirmed, body) = match split_annotation(HOLD_TAG, body)? {
+        (Some((number, confirmed)), rest) => (Some(number), confirmed, rest),
+        (None, _) => {
+            let (confirmed, rest) = split_annotation(CONFIRM_TAG, body)?;
+            (None, confirmed.unwrap_or_default(), rest)
+        }
+    };
     let (limit, body) = split_annotation(LIMIT_TAG, body)?;
-    let annotations = Annotations { hold, limit };
+    let annotations = Annotations { hold, confirmed, limit };
     Some(Annotated { annotations, proposal: decode_proposal(command, body)? })
 }
 
@@ -384,6 +405,7 @@ fn describe_with(bytes: &[u8], show: fn(&dyn Display) -> String) -> Result<Strin
 /// The lowest cluster version at which a gateway's command may be in the log.
 pub fn version_needed(command: &ByteView) -> ClusterVersion {
     match split_revision(command).1 {
+        [CONFIRM_TAG, ..] => return since::CONFIRMING_WRITES,
         [HOLD_TAG | LIMIT_TAG, ..] => return since::ANNOTATIONS,
         body @ [PROPOSAL_TAG, ..] => {
             let proposal = decode_proposal(command, body);

@@ -119,22 +119,15 @@ pub struct StoreLimit {
     pub(crate) reserve_bytes: u64,
 }
 
-/// Asks the state machine to keep the elements that a write pops until the server confirms that the
-/// client has received them. If the reply is lost, the elements can then be put back.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PopHold {
-    /// Identifies the write among the pops of its server's incarnation.
-    pub(crate) number: u64,
-    /// The numbers of earlier pops whose replies have reached their clients. The state machine can
-    /// drop the elements of those pops.
-    pub(crate) confirmed: Vec<u64>,
-}
-
 /// Extra fields that the accepting server puts in a write's log entry, from cluster version 7 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Annotations {
-    /// Present if the write [pops](Proposal::pops) elements, unless `redeliver_pops` is false.
-    pub(crate) hold: Option<PopHold>,
+    /// Asks the state machine to keep the elements that the write pops, so that they can be put
+    /// back if the reply is lost. The number identifies the pop within its server's incarnation.
+    pub(crate) hold: Option<u64>,
+    /// The numbers of earlier held pops whose replies have reached their client. The state machine
+    /// drops the elements of those pops.
+    pub(crate) confirmed: Vec<u64>,
     /// Present if the write [drains](Proposal::drains) the store. Such a write is accepted even
     /// when the store is full.
     pub(crate) limit: Option<StoreLimit>,
@@ -168,6 +161,11 @@ impl Proposal {
         !matches!(self, Proposal::Once { .. }) && self.statements().iter().any(Statement::pops)
     }
 
+    /// Whether it pops and changes nothing else, so that returning its elements undoes all of it.
+    pub(crate) fn only_pops(&self) -> bool {
+        self.pops() && self.statements().iter().all(|it| it.pops() || it.only_reads())
+    }
+
     /// Its calls of scripts, in order.
     pub(crate) fn script_calls(&mut self) -> impl Iterator<Item = &mut ScriptCall> {
         let statements = match self {
@@ -187,6 +185,15 @@ impl Statement {
     /// Whether it pops elements from a list, a set or a sorted set.
     pub(crate) fn pops(&self) -> bool {
         matches!(&self.action, Action::Call(call) if call.spec().has(Flag::Pops))
+    }
+
+    /// Whether it cannot change the store. Any script might.
+    pub(crate) fn only_reads(&self) -> bool {
+        match &self.action {
+            Action::Query(_) => true,
+            Action::Call(call) => !call.writes(),
+            Action::Command(_) | Action::Script(_) => false,
+        }
     }
 
     /// An action in database 0.

@@ -7,7 +7,7 @@ use super::snapshot::{items, restore, round_trip};
 use super::*;
 use crate::config::limits::{FIRST_PASSWORD_GRACE_MS, RESETS_REMEMBERED};
 use crate::kv::cluster::{ClusterVersion, Control};
-use crate::kv::request::{Annotations, PopHold, StoreLimit};
+use crate::kv::request::{Annotations, StoreLimit};
 use crate::kv::snapshot::record::{ByteSlice, Record};
 use crate::kv::snapshot::{RestoreError, UserCount};
 use crate::kv::users::{
@@ -118,10 +118,13 @@ fn no_kind_of_request_is_executed_under_a_revoked_revision() {
 }
 
 #[test]
-fn a_write_with_a_hold_or_a_store_limit_is_not_executed_under_a_revoked_revision() {
-    let hold = Some(PopHold { number: 1, confirmed: Vec::new() });
+fn a_write_with_annotations_is_not_executed_under_a_revoked_revision() {
     let limit = Some(StoreLimit { bytes_max: 1 << 30, reserve_bytes: 1 << 20 });
-    for annotations in [Annotations { hold, limit: None }, Annotations { hold: None, limit }] {
+    for annotations in [
+        Annotations { hold: Some(1), ..Annotations::default() },
+        Annotations { confirmed: vec![1], ..Annotations::default() },
+        Annotations { limit, ..Annotations::default() },
+    ] {
         let mut server = Server::at(ClusterVersion::V1);
         server.machine.apply_next_control(0, &Control::RaiseVersion(ClusterVersion::LATEST));
         server.change(set_user("ana", "on nopass ~* +@all"));

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
 use crate::node::clock;
@@ -48,6 +48,7 @@ pub struct Client {
     pub input_growth_bytes: AtomicUsize,
     pub is_input_size_fixed: AtomicBool,
     state: Mutex<State>,
+    write_ended: Condvar,
 }
 
 struct State {
@@ -121,6 +122,7 @@ impl Client {
             input_growth_bytes: AtomicUsize::new(0),
             is_input_size_fixed: AtomicBool::new(false),
             state,
+            write_ended: Condvar::new(),
         }
     }
 
@@ -267,13 +269,18 @@ impl Client {
         self.lock().stalled_since.map_or(Duration::ZERO, clock::since)
     }
 
-    pub fn is_writing(&self) -> bool {
-        self.lock().is_writing
+    /// If a thread is writing output, waits until it has noted the result.
+    pub fn wait_for_write(&self) {
+        let mut state = self.state.lock();
+        if state.is_writing {
+            self.write_ended.wait(&mut state);
+        }
     }
 
     fn finish_write(&self, written: io::Result<usize>, offered_bytes: usize) -> Flushed {
         let mut state = self.lock();
         state.is_writing = false;
+        self.write_ended.notify_all();
         let connection = &mut state.connection;
         let written = written.map_err(|error| error.kind());
         let is_stalled =

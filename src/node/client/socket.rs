@@ -23,10 +23,8 @@ pub struct ClientSocket {
     tls: Option<Box<Encryption>>,
     /// `Some` if the other end is a thread of this server, which acts for an HTTP client.
     is_http_client_local: Option<bool>,
-    /// Set while it matters whether the client receives the last reply. A client that has read it
-    /// and has closed its socket would answer `close_notify` with a reset, as if the reply were
-    /// lost.
-    pub omits_close_notify: AtomicBool,
+    /// Set while it matters whether the client receives a reply that is being sent or was sent.
+    pub awaits_receipt: AtomicBool,
     /// The client has connected to the Sentinel port.
     pub is_sentinel: bool,
 }
@@ -44,6 +42,7 @@ pub trait SimulatedSocket: Send + Sync {
     fn is_read_closed(&self) -> bool;
     fn take_error(&self) -> Option<io::Error>;
     fn shut_down(&self, how: Shutdown);
+    fn discard_output(&self);
     /// `None` if the connection no longer exists.
     fn unacknowledged_bytes(&self) -> Option<u64>;
     /// A socket whose size the seed has chosen ignores this.
@@ -66,7 +65,7 @@ impl ClientSocket {
             tls: None,
             is_http_client_local: None,
             is_sentinel: false,
-            omits_close_notify: false.into(),
+            awaits_receipt: false.into(),
         }
     }
 
@@ -201,8 +200,10 @@ impl ClientSocket {
 
     /// Sends `close_notify`, by which a TLS client tells the end of the replies from a failure.
     pub fn end_tls(&self) {
+        // A client that has read its reply and closed its socket would answer with a reset, as if
+        // the reply were lost.
         if let Some(tls) = &self.tls
-            && !self.omits_close_notify.load(Relaxed)
+            && !self.awaits_receipt.load(Relaxed)
         {
             tls.close(|bytes| send_nonblocking(self.tcp(), bytes));
         }
@@ -220,6 +221,16 @@ impl ClientSocket {
             Stream::Tcp(tcp) => drop(tcp.shutdown(how)), // it may have ended already
             Stream::Simulated(socket) => socket.shut_down(how),
         }
+    }
+
+    /// Ends the connection with a reset, so that the system sends nothing more of its output.
+    pub fn reset(&self) {
+        match &self.stream {
+            // Closing the socket would do the same, but other threads may still use its descriptor.
+            Stream::Tcp(tcp) => drop(rustix::net::connect_unspec(tcp)), // it may have ended already
+            Stream::Simulated(socket) => socket.discard_output(),
+        }
+        self.shut_down_stream(Shutdown::Both);
     }
 }
 

@@ -29,6 +29,9 @@ pub const LOG_FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(4500);
 
+/// For how long a feature can keep all clients at the server.
+const KEEPING_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// For how long a client that always has a request in progress is served, before it gets refusals.
 const LEAVING_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -92,16 +95,18 @@ pub fn exit_on_panic(logger: Logger) {
 
 /// What a graceful shutdown needs from the rest of the server.
 pub struct Hooks<'a> {
+    /// Returns whether a feature still needs the server to accept and serve all connections.
+    pub must_keep_clients: &'a mut dyn FnMut() -> bool,
     /// Makes clients go to another server. Returns whether that is still in progress.
     pub send_clients_away: &'a dyn Fn() -> bool,
     /// Returns whether unread output is still worth waiting for.
     pub pass_on_output: &'a mut dyn FnMut() -> bool,
-    pub has_unfinished_work: &'a dyn Fn() -> bool,
+    pub has_unfinished_work: &'a mut dyn FnMut() -> bool,
 }
 
-/// Transfers leadership, lets the clients leave, answers the requests that were accepted, and waits
-/// for the features to finish their work. Returns early at a second signal, and with an error if
-/// the disk fails in the meantime.
+/// Lets the features prepare, transfers leadership, lets the clients leave, answers the requests
+/// that were accepted, and waits for the features to finish their work. Returns early at a second
+/// signal, and with an error if the disk fails in the meantime.
 pub fn stop_gracefully(
     server: &SharedServer,
     links: &Links,
@@ -111,6 +116,8 @@ pub fn stop_gracefully(
 ) -> Result<(), ServeError> {
     let shutdown = Shutdown { server, reasons, deadline: Instant::now() + SHUTDOWN_TIMEOUT };
     let run = || {
+        let deadline = Instant::now() + KEEPING_TIMEOUT;
+        shutdown.wait_until(|| !(hooks.must_keep_clients)() || Instant::now() > deadline)?;
         shutdown.transfer_leadership(links)?;
         let deadline = Instant::now() + LEAVING_TIMEOUT;
         shutdown.wait_until(|| !(hooks.send_clients_away)() || Instant::now() > deadline)?;
@@ -225,9 +232,10 @@ mod tests {
         let start = Instant::now();
         let clients = Clients::new(1, Default::default(), Default::default());
         let hooks = Hooks {
+            must_keep_clients: &mut || false,
             send_clients_away: &|| false,
             pass_on_output: &mut || false,
-            has_unfinished_work: &|| false,
+            has_unfinished_work: &mut || false,
         };
         let result = stop_gracefully(&harness.server, &Links::default(), &clients, hooks, &reasons);
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));

@@ -81,6 +81,20 @@ impl Links {
         self.links.read().values().map(|link| *link.presence.lock()).collect()
     }
 
+    /// The peers on whose ports nothing listens.
+    pub fn with_closed_ports(&self) -> Vec<ServerId> {
+        self.ids_where(|link| link.outage.lock().as_ref().is_some_and(|it| it.is_port_closed))
+    }
+
+    /// The peers that have announced their shutdown, and have not connected again.
+    pub fn stopping_peers(&self) -> Vec<ServerId> {
+        self.ids_where(|link| matches!(*link.presence.lock(), Presence::Left(_)))
+    }
+
+    fn ids_where(&self, is_wanted: impl Fn(&Link) -> bool) -> Vec<ServerId> {
+        self.links.read().iter().filter(|(_, link)| is_wanted(link)).map(|(id, _)| *id).collect()
+    }
+
     /// Has the senders tell their peers that this server stops. They keep sending its messages.
     pub fn say_goodbye(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);

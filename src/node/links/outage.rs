@@ -1,5 +1,6 @@
 //! The failed attempts to reach a peer since the last connection.
 
+use std::io::ErrorKind;
 use std::time::Instant;
 
 use crate::config::naming::place;
@@ -15,6 +16,8 @@ pub struct Outage {
     pub failures: u64,
     /// Why the last attempt has failed.
     pub error: String,
+    /// At the last attempt the peer's host answered that nothing listens on the port.
+    pub is_port_closed: bool,
     /// How many attempts in a row were refused.
     refusals: u64,
 }
@@ -27,7 +30,12 @@ impl Outage {
             earlier.map_or((failed_at, 0, 0), |it| (it.since, it.failures, it.refusals));
         let is_refused = is_refusal(error) && !(has_joined && is_unknown_to_peer(error));
         let refusals = if is_refused { refusals + 1 } else { 0 };
-        Outage { since, failed_at, failures: failures + 1, error: error.to_string(), refusals }
+        let is_port_closed = matches!(
+            error,
+            DialError::Connect { source, .. } if source.kind() == ErrorKind::ConnectionRefused
+        );
+        let error = error.to_string();
+        Outage { since, failed_at, failures: failures + 1, error, is_port_closed, refusals }
     }
 
     /// A peer that exits in the middle of a TLS handshake looks like a refusal, but only once.

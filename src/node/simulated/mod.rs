@@ -46,6 +46,7 @@ use crate::kv::commands::{Settlement, SubscriptionUpdate};
 use crate::kv::reply::Reply;
 use crate::kv::store::{HeldPops, Host};
 use crate::kv::users::PasswordHash;
+use crate::raft::types::ServerId;
 use crate::server::Server;
 use crate::server::gateway::ClientId;
 
@@ -262,9 +263,15 @@ impl SimulatedNode {
         blocking::unblock(&self.node, client, with_error)
     }
 
-    /// One check of the pop settler: the held pops, and what it wants to propose.
-    pub fn settle_pops(&mut self) -> (Vec<HeldPops>, Vec<Settlement>) {
-        self.settler.check(&self.node)
+    /// One check of the pop settler: the held pops, and what it wants to propose. Nothing listens
+    /// on the ports of the `refusing` servers.
+    pub fn settle_pops(&mut self, refusing: &[ServerId]) -> (Vec<HeldPops>, Vec<Settlement>) {
+        self.settler.check(&self.node, refusing)
+    }
+
+    /// The settler's [`Settlement::Barrier`] is applied.
+    pub fn observe_pop_barrier(&mut self) {
+        self.settler.observe_barrier();
     }
 
     /// What the subscription reporter proposes now.

@@ -65,6 +65,7 @@ pub fn advance(
     if received.len() >= socket_buffers::LONG_INPUT_BYTES {
         socket_buffers::limit_input(node, client);
     }
+    events::turn_begins(node, client, !received.is_empty(), now);
     let (exclusion, earlier_requests) = (node.server.exclusion(), requests.len());
     let (action, mut report) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);
@@ -74,7 +75,7 @@ pub fn advance(
     });
     let probe = &node.server.probe;
     probe.note(|| describe_turn(client, &report, &requests[earlier_requests..]));
-    events::turn_ended(node, client, &report, now);
+    events::turn_ended(node, &report);
     if let Some(error) = &report.protocol_error
         && let Some(times) = node.client_warnings.count(error, now)
     {
@@ -177,8 +178,8 @@ pub fn submit(node: &Node, requests: &mut Vec<Submission>) {
 }
 
 /// Disconnects a client whose socket has accepted nothing for `limits.request_arrival_ms`, unless
-/// it is still sending. A subscriber is limited by the size of its backlog instead. A short output,
-/// or one with popped elements, stays until its memory is needed.
+/// it is still sending. A subscriber is limited by the size of its backlog instead. A short output
+/// stays until its memory is needed, and one with popped elements waits for its reader.
 pub fn abort_stalled(client: &Client) {
     if client
         .with_connection(|it| it.is_subscribed() || it.fits_usual_socket() || it.waits_for_reader())

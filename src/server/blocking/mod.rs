@@ -40,6 +40,7 @@
 //! | the gateway has an answer for a client that is waiting | `answered` |
 //! | a tick has passed | `tick` |
 //! | CLIENT UNBLOCK; the client has disconnected | `unblock`; `leave` |
+//! | the server or a majority is about to stop | `pause_pops`, then `dismiss_paused` |
 //! | after any of these | `take_orders` |
 
 mod lock;
@@ -97,6 +98,9 @@ pub(crate) struct Waiters {
     deadlines: BTreeSet<(u64, Ticket)>,
     /// The waiters that may have a next step.
     runnable: BTreeSet<Ticket>,
+    are_pops_paused: bool,
+    /// The attempts that have not been submitted because of that. They count as in flight.
+    paused_attempts: BTreeMap<Ticket, WaiterRequest>,
 }
 
 impl WaiterRequest {
@@ -133,6 +137,11 @@ impl Waiters {
     /// Whether nobody waits. No other method then needs to be called but `join`.
     pub(crate) fn is_empty(&self) -> bool {
         self.waiters.is_empty()
+    }
+
+    /// Whether any client has ever waited.
+    pub(crate) fn was_used(&self) -> bool {
+        self.last_ticket.0 > 0
     }
 
     /// Whether the client waits. The gateway's answers for it then belong to `answered`.
@@ -211,8 +220,9 @@ impl Waiters {
     }
 
     /// Ends the waits whose timeout has passed, and all of them if the server is unhealthy: the
-    /// cluster may have elements that it does not learn of. Returns whether it has ended any.
+    /// cluster may have elements that it does not learn of. Returns whether there may be orders.
     pub(crate) fn tick(&mut self, now_ms: u64, health: Result<(), Unhealthy>) -> bool {
+        let has_paused_attempts = !self.paused_attempts.is_empty();
         let mut has_ended = false;
         while let Some(&(deadline_ms, ticket)) = self.deadlines.first()
             && deadline_ms <= now_ms
@@ -221,13 +231,29 @@ impl Waiters {
             has_ended |= self.interrupt(ticket, Interruption::Timeout);
         }
         if let Err(unhealthy) = health {
+            self.dismiss_paused(unhealthy);
             // The request of a waiter that is not blocked yet has a deadline of its own.
             let blocked = self.waiters.iter().filter(|(_, waiter)| waiter.is_blocked());
             for ticket in blocked.map(|(ticket, _)| *ticket).collect::<Vec<_>>() {
                 has_ended |= self.interrupt(ticket, Interruption::Unhealthy(unhealthy));
             }
         }
-        has_ended
+        has_ended || has_paused_attempts
+    }
+
+    /// Sets whether blocking pops go on waiting although their keys have elements. A refusal would
+    /// be an error for their programs, whereas a pause is not.
+    pub(crate) fn pause_pops(&mut self, are_paused: bool) {
+        self.are_pops_paused = are_paused;
+    }
+
+    /// Ends the waits that would have popped by now, so that their clients pop at another server.
+    pub(crate) fn dismiss_paused(&mut self, unhealthy: Unhealthy) {
+        for ticket in std::mem::take(&mut self.paused_attempts).into_keys() {
+            let waiter = self.waiters.get_mut(&ticket).expect("a waiter leaves nothing behind");
+            waiter.withdraw_attempt(unhealthy);
+            self.runnable.insert(ticket);
+        }
     }
 
     /// CLIENT UNBLOCK: ends a wait like a timeout, or with an error. Returns whether the client was
@@ -250,6 +276,7 @@ impl Waiters {
             self.locks.remove(&(lock.subject(), ticket));
         }
         self.runnable.remove(&ticket);
+        self.paused_attempts.remove(&ticket);
         waiter.leave(&mut self.queues, &mut self.runnable);
     }
 
@@ -257,6 +284,11 @@ impl Waiters {
     /// must be submitted in the order of the result.
     pub(crate) fn take_orders(&mut self) -> Vec<(ClientId, Order)> {
         let mut orders = Vec::new();
+        if !self.are_pops_paused {
+            while let Some((ticket, attempt)) = self.paused_attempts.pop_first() {
+                orders.push((self.waiters[&ticket].client, Order::Submit(attempt)));
+            }
+        }
         while let Some(ticket) = self.runnable.pop_first() {
             let waiter = self.waiters.get_mut(&ticket).expect("only a waiter is runnable");
             let (client, order) = (waiter.client, waiter.step(&mut self.queues));
@@ -264,7 +296,15 @@ impl Waiters {
             if matches!(order, Some(Order::Finish(_) | Order::Dismiss(_))) {
                 self.leave(client);
             }
-            orders.extend(order.map(|order| (client, order)));
+            match order {
+                Some(Order::Submit(attempt))
+                    if self.are_pops_paused && attempt.statement.pops() =>
+                {
+                    self.paused_attempts.insert(ticket, attempt);
+                }
+                Some(order) => orders.push((client, order)),
+                None => {}
+            }
         }
         orders
     }

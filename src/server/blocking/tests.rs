@@ -242,6 +242,21 @@ fn an_unhealthy_server_dismisses_its_waiters_but_not_their_attempts() {
 }
 
 #[test]
+fn a_paused_pop_takes_nothing_until_it_is_resumed_or_dismissed() {
+    let mut it = Harness::blocked_in(&["BLPOP q 0", "BLPOP q 0", "BLMOVE from to LEFT LEFT 0"]);
+    it.waiters.pause_pops(true);
+    assert_eq!(it.after(&["RPUSH q a", "RPUSH from b"]), ["3: b"]);
+    it.waiters.pause_pops(false);
+    assert_eq!(it.settle(), ["1: q a"]);
+
+    it.waiters.pause_pops(true);
+    assert!(it.after(&["RPUSH q c"]).is_empty());
+    it.waiters.dismiss_paused(Unhealthy::Stopping);
+    assert_eq!(it.settle(), ["2: stopping"]);
+    assert_eq!(it.attempts, 2);
+}
+
+#[test]
 fn a_stream_entry_wakes_every_reader_and_one_consumer_of_each_group() {
     let mut it = Harness::blocked_in(&["XREAD BLOCK 0 STREAMS t s 5 $"; 2]);
     it.batch(&["XGROUP CREATE s g $ MKSTREAM", "XGROUP CREATE s h $", "SADD t x"]);

@@ -126,6 +126,12 @@ impl Waiter {
         is_first
     }
 
+    /// The attempt will never be submitted, so the next step ends the wait.
+    pub(super) fn withdraw_attempt(&mut self, unhealthy: Unhealthy) {
+        self.in_flight = None;
+        self.interruption = Some(Interruption::Unhealthy(unhealthy));
+    }
+
     /// Takes the answer to the request in flight.
     pub(super) fn answered(&mut self, answer: Answer, queues: &mut Queues) {
         if let Some(lock) = &mut self.lock {

@@ -24,27 +24,34 @@ pub(crate) struct DeliveryChecker {
 
 impl DeliveryChecker {
     /// Checks that `server` proposes to return the pops of failed servers, and no others that a
-    /// failure has not affected.
+    /// failure has not affected. Only the servers that are `down` have failed: any other may merely
+    /// be stalled.
     pub(crate) fn check_settlements(
         &self,
         settlements: &[Settlement],
         held: &[HeldPops],
         own: Host,
         server: &Server,
+        down: &[ServerId],
     ) -> CheckResult {
+        let is_about_to_return = settlements.iter().any(|it| matches!(it, Settlement::Barrier(_)));
         for (id, pop) in held.iter().flat_map(HeldPops::iter) {
             let returns =
                 |it: &Settlement| matches!(it, Settlement::Return(ids) if ids.contains(&id));
             let is_returned = settlements.iter().any(returns);
             let has_restarted = id.host.server == own.server && id.host != own;
-            let is_silent = server.raft().is_leader()
-                && matches!(server.contact(ServerId(id.host.server)), None | Some(Contact::Silent));
+            let popper = ServerId(id.host.server);
+            let is_known_dead = server.raft().is_leader()
+                && down.contains(&popper)
+                && matches!(server.contact(popper), None | Some(Contact::Silent));
             let is_overdue = server.log_time().0 > pop.popped_ms + HELD_MS_MAX;
-            let is_lost = has_restarted || is_silent;
+            let is_lost = has_restarted || is_known_dead;
             let is_in_doubt = id.host == own && self.has(&self.in_doubt, &id);
-            ensure(is_returned || !is_lost, "Every held pop is settled", || {
-                format!("n{} does not return {id:?}: {pop:?}", own.server)
-            })?;
+            ensure(
+                is_returned || is_about_to_return || !is_lost,
+                "Every held pop is settled",
+                || format!("n{} does not return {id:?}: {pop:?}", own.server),
+            )?;
             ensure(
                 !is_returned || is_lost || is_in_doubt || is_overdue,
                 "Only a failure returns a pop",

@@ -22,7 +22,9 @@ impl World {
         let running = (0..).zip(&self.hosts);
         let states = running.filter_map(|(id, host)| Some((id, &host.process.as_ref()?.state)));
         let states: Vec<_> = states.collect();
+        let redeliver_pops = self.redeliver_pops();
         let mut check = || {
+            checker.check_finality(redeliver_pops)?;
             checker.check_outcomes()?;
             checker.check_refused_pipelines()?;
             let is_decided = checker.check_linearizable()?;

@@ -198,10 +198,10 @@ fn note_origin(
         && let Some(&origin) = process.origins.get(&submitted)
         && origins.insert(request, origin).is_none()
         && let Ok(EntryBody::Annotated(_, annotated)) = encoding::decode(&command.0)
-        && let Some(hold) = &annotated.annotations.hold
+        && let Some(number) = annotated.annotations.hold
     {
         let host = Host { server: request.server, incarnation: request.incarnation };
-        pops.insert(PopId { host, number: hold.number }, origin);
+        pops.insert(PopId { host, number }, origin);
     }
 }
 

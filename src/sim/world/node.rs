@@ -33,6 +33,8 @@ pub(super) enum Job {
     /// The read before this client's AUTH, with the user and the password.
     Login(ClientId, Bytes, u8),
     Settlement,
+    /// The settlement that precedes a return.
+    PopBarrier,
     Subscriptions(SubscriptionUpdate),
 }
 
@@ -226,7 +228,8 @@ impl World {
                 node.complete_login(client, (&user, password_hash(password)), is_done);
             }
             Job::Subscriptions(update) if !is_done => node.subscription_update_failed(update),
-            Job::Subscriptions(_) | Job::Settlement => {}
+            Job::PopBarrier if is_done => node.observe_pop_barrier(),
+            Job::Subscriptions(_) | Job::Settlement | Job::PopBarrier => {}
         });
     }
 }

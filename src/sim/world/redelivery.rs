@@ -6,11 +6,14 @@ use super::links::{Link, Role};
 use super::node::Job;
 use crate::kv::cluster::since;
 use crate::kv::commands::Settlement;
-use crate::kv::store::Host;
-use crate::node::simulated::{RedeliverPops, SimulatedNode};
+use crate::kv::request::RequestId;
+use crate::kv::request::encoding::{self, EntryBody};
+use crate::kv::store::{HeldPops, Host, PopId};
+use crate::node::simulated::RedeliverPops;
+use crate::raft::types::{Payload, ServerId};
 use crate::server::redelivery::HELD_MS_MAX;
-use crate::sim::base::{CheckResult, Feature, HostId, Micros, Random, TICK, ensure, stream};
-use crate::sim::check::liveness;
+use crate::sim::base::{CheckResult, Feature, HostId, Micros, Random, TICK, ensure, id_of, stream};
+use crate::sim::check::{Origin, liveness};
 use crate::sim::nemesis::Outage;
 
 const SETTLE_EVERY_TICKS: u64 = 5;
@@ -61,7 +64,8 @@ impl World {
     /// Call at each tick of `host`.
     pub(super) fn run_redelivery(&mut self, host: HostId) -> CheckResult {
         let process = self.process(host);
-        let is_settling = process.jobs.values().any(|job| matches!(job, Job::Settlement));
+        let is_settling =
+            process.jobs.values().any(|job| matches!(job, Job::Settlement | Job::PopBarrier));
         let is_due = process.ticks.is_multiple_of(SETTLE_EVERY_TICKS) && !is_settling;
         if !is_due || !self.redelivers_pops() {
             return Ok(());
@@ -72,7 +76,9 @@ impl World {
             }
         }
         let dropped = self.process(host).node.dropped_elements();
-        let (held, settlements) = self.with_node(host, SimulatedNode::settle_pops);
+        let down = self.host_ids().filter(|it| self.host(*it).process.is_none());
+        let down: Vec<ServerId> = down.map(|it| self.id(it)).collect();
+        let (held, settlements) = self.with_node(host, |node| node.settle_pops(&down));
         let (process, deliveries) =
             (self.hosts[usize::from(host)].running(), &mut self.waits.deliveries);
         if process.node.dropped_elements() > dropped {
@@ -82,15 +88,77 @@ impl World {
         let server = &process.server;
         let own =
             Host { server: server.raft().id().0, incarnation: server.gateway().incarnation() };
-        deliveries.check_settlements(&settlements, &held, own, server)?;
+        deliveries.check_settlements(&settlements, &held, own, server, &down)?;
         let has_leader = server.raft().leader().is_some();
         for settlement in settlements.into_iter().filter(|_| has_leader) {
-            if matches!(settlement, Settlement::Return(_)) {
+            if let Settlement::Return(ids) = &settlement {
                 self.coverage.exercise(Feature::Redelivery);
+                self.check_no_reply_can_arrive(host, ids)?;
+                self.check_latest_pops_return_first(host, own, ids)?;
             }
-            self.clean_up(host, &settlement.into_proposal(), Job::Settlement);
+            let is_barrier = matches!(settlement, Settlement::Barrier(_));
+            let job = if is_barrier { Job::PopBarrier } else { Job::Settlement };
+            self.clean_up(host, &settlement.into_proposal(), job);
         }
         Ok(())
+    }
+
+    /// `host` is about to return these pops.
+    fn check_no_reply_can_arrive(&self, host: HostId, ids: &[PopId]) -> CheckResult {
+        let links = self.links.all.values().filter(|link| link.host == host);
+        let in_sockets: Vec<Origin> = links.filter_map(Link::reply_in_socket).collect();
+        for id in ids {
+            let origin = self.waits.deliveries.origins.get(id);
+            let can_arrive = origin.is_some_and(|it| in_sockets.contains(it));
+            ensure(!can_arrive, "The reply of a returned pop never arrives", || {
+                format!("{} returns {id:?}, whose reply is still in its socket", id_of(host))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// A restarted server must know all pops of its earlier incarnation before it returns any.
+    fn check_latest_pops_return_first(
+        &mut self,
+        host: HostId,
+        own: Host,
+        ids: &[PopId],
+    ) -> CheckResult {
+        let applied = self.process(host).state.applied_index();
+        for entry in self.safety.committed().filter(|entry| entry.id.index.0 > applied) {
+            if let Payload::Command(command) = &entry.payload
+                && let Ok(EntryBody::Annotated(header, write)) = encoding::decode(&command.0)
+                && write.annotations.hold.is_some()
+                && self.safety.executed_at(&header.request) == Some(entry.id.index.0)
+            {
+                let RequestId { server, incarnation, .. } = header.request;
+                let popper = Host { server, incarnation };
+                let has_restarted = server == own.server && popper != own;
+                let is_overtaken = has_restarted && ids.iter().any(|id| id.host == popper);
+                ensure(!is_overtaken, "Returned elements keep their order", || {
+                    format!("{} returns {ids:?} before the pop at {}", id_of(host), entry.id)
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A consumer has got the reply to a write. It had received the `earlier` elements before it
+    /// sent that write, so its server must have applied their confirmation.
+    pub(super) fn check_pop_is_final(&self, number: u32, earlier: Option<Origin>) -> CheckResult {
+        let link = &self.links.all[&number];
+        let process = self.host(link.host).process.as_ref();
+        let (Some(process), Some(earlier)) = (process, earlier) else { return Ok(()) };
+        if link.opened_at_version < since::CONFIRMING_WRITES {
+            return Ok(());
+        }
+        let origins = &self.waits.deliveries.origins;
+        let held = process.state.held_pops();
+        let mut ids = held.iter().flat_map(HeldPops::iter).map(|(id, _)| id);
+        let still_held = ids.find(|id| origins.get(id) == Some(&earlier));
+        ensure(still_held.is_none(), "A later write makes a pop final", || {
+            format!("connection {number} has its next reply, and {still_held:?} can still return")
+        })
     }
 
     /// Runs the recovered cluster until it holds no pop, even if a minority is still down.
@@ -98,8 +166,9 @@ impl World {
         if !self.redelivers_pops() {
             return Ok(());
         }
-        let needs_timeout =
-            self.consumers.may_vanish || matches!(self.nemesis.outage, Some(Outage::CutOff(_)));
+        let needs_timeout = self.consumers.may_vanish
+            || matches!(self.nemesis.outage, Some(Outage::CutOff(_) | Outage::Frozen(_)))
+            || self.has_pops_of_former_members();
         let timeout = if needs_timeout { HELD_MS_MAX * 1_000 } else { SILENCE_MAX };
         // A blocked client that has vanished can take a returned element, which is then held again.
         let is_waiting = |link: &&Link| matches!(link.role, Role::Consumer(Some(_)));
@@ -120,5 +189,15 @@ impl World {
             self.run_until(self.now + TICK)?;
         }
         Ok(())
+    }
+
+    /// Whether any server holds a pop of a server that it does not count as a voter.
+    fn has_pops_of_former_members(&self) -> bool {
+        self.hosts.iter().flat_map(|host| &host.process).any(|process| {
+            let voters = process.server.raft().membership();
+            let held = process.state.held_pops();
+            let mut pops = held.iter().flat_map(HeldPops::iter);
+            pops.any(|(id, _)| !voters.contains(ServerId(id.host.server)))
+        })
     }
 }

@@ -19,39 +19,43 @@ use crate::raft::types::{Entry, Payload};
 use crate::server::gateway::message::MessageBatch;
 use crate::transport::frame::to_bytes;
 
-/// The versions that commits cca7477, 634a16ca, 89a98741 and 1a60eddc support. Each table has a
-/// column for each of them.
-const RELEASED: [u32; 4] = [1, 6, 7, 8];
+/// The versions that commits cca7477, 634a16ca, 89a98741, 1a60eddc and 516d5e11 support. Each
+/// table has a column for each of them.
+const RELEASED: [u32; 5] = [1, 6, 7, 8, 9];
 
 /// How many variants of an enum each release knows.
-type Variants = [u8; 4];
+type Variants = [u8; 5];
 
-const RAFT_MESSAGES: Variants = [11, 11, 11, 11];
-const GATEWAY_MESSAGES: Variants = [7, 7, 9, 10];
-const PAYLOADS: Variants = [3, 3, 3, 3];
-const CONTROLS: Variants = [0, 6, 8, 10];
-const ROSTER_CHANGES: Variants = [0, 5, 7, 7];
-const USER_CHANGES: Variants = [0, 4, 4, 4];
-const PROPOSALS: Variants = [3, 3, 3, 3];
-const COMMANDS: Variants = [15, 15, 15, 15];
-const QUERIES: Variants = [17, 17, 17, 17];
-const SCRIPT_ACTIONS: Variants = [0, 4, 4, 4];
-const SNAPSHOT_RECORDS: Variants = [9, 27, 33, 35];
-const CACHED_REPLIES: Variants = [10, 13, 13, 13];
-const STREAM_PARTS: Variants = [0, 5, 6, 6];
+const RAFT_MESSAGES: Variants = [11, 11, 11, 11, 11];
+const GATEWAY_MESSAGES: Variants = [7, 7, 9, 10, 10];
+const PAYLOADS: Variants = [3, 3, 3, 3, 3];
+const CONTROLS: Variants = [0, 6, 8, 10, 10];
+const ROSTER_CHANGES: Variants = [0, 5, 7, 7, 7];
+const USER_CHANGES: Variants = [0, 4, 4, 4, 6];
+const PROPOSALS: Variants = [3, 3, 3, 3, 3];
+const COMMANDS: Variants = [15, 15, 15, 15, 15];
+const QUERIES: Variants = [17, 17, 17, 17, 17];
+const SCRIPT_ACTIONS: Variants = [0, 4, 4, 4, 5];
+const SNAPSHOT_RECORDS: Variants = [9, 27, 33, 35, 38];
+const CACHED_REPLIES: Variants = [10, 13, 13, 13, 13];
+const STREAM_PARTS: Variants = [0, 5, 6, 6, 6];
 
-const HAS_REMOVAL_NOTICES: [bool; 4] = [false, true, true, true];
+const HAS_REMOVAL_NOTICES: [bool; 5] = [false, true, true, true, true];
 
 /// The bytes that each release has added to those that may follow the header of a command.
-const ADDED_TAGS: [&[u8]; 4] = [&[0, 1, 2], &[0x7c, 0x7d, REVISION_TAG, 0x7f], &[0x7a, 0x7b], &[]];
+const ADDED_TAGS: [&[u8]; 5] =
+    [&[0, 1, 2], &[0x7c, 0x7d, REVISION_TAG, 0x7f], &[0x7a, 0x7b], &[], &[]];
 const REVISION_TAG: u8 = 0x7e;
 
 /// The names of the calls that each release has added.
-const ADDED_CALLS: [&str; 4] = [
+const ADDED_CALLS: [&str; 5] = [
     "",
     FIRST_CALLS,
     "DUMP PFADD PFCOUNT PFMERGE RESTORE SETTLEPOPS",
     "LEASE LOCK LOCKLEAVE LOCKQUEUE SETLEASED UNLOCK",
+    "DELIFEQ GEOADD GEODIST GEOHASH GEOPOS GEORADIUS GEORADIUSBYMEMBER GEORADIUSBYMEMBER_RO \
+     GEORADIUS_RO GEOSEARCH GEOSEARCHSTORE HEXPIRE HEXPIREAT HEXPIRETIME HGETDEL HGETEX HPERSIST \
+     HPEXPIRE HPEXPIREAT HPEXPIRETIME HPTTL HSETEX HTTL MSETEX",
 ];
 const FIRST_CALLS: &str = "\
     BITCOUNT BITFIELD BITFIELD_RO BITOP BITPOS BLMOVE BLMPOP BLPOP BRPOP BRPOPLPUSH BZMPOP \
@@ -78,7 +82,8 @@ const STREAM_RECORD: u8 = 24;
 pub(super) struct Release(usize);
 
 impl Release {
-    pub(super) const ALL: [Release; 4] = [Release(0), Release(1), Release(2), Release(3)];
+    pub(super) const ALL: [Release; 5] =
+        [Release(0), Release(1), Release(2), Release(3), Release(4)];
 
     /// The release that supports this version and no higher one. `None` for the new binary.
     pub(super) fn of(version: ClusterVersion) -> Option<Release> {
@@ -208,7 +213,7 @@ mod tests {
     fn a_release_knows_only_its_own_writes() {
         let since = |action, revision, limit| {
             let proposal = Proposal::Single(Statement::in_first(action));
-            let annotations = Annotations { hold: None, limit };
+            let annotations = Annotations { limit, ..Annotations::default() };
             let mut command = encoding::encode_annotated(&proposal, revision, &annotations);
             encoding::tag(&mut command, RequestId { server: 1, incarnation: 1, sequence: 1 }, 1);
             first_to(|it| it.knows_command(&command))
@@ -240,7 +245,8 @@ mod tests {
     #[test]
     fn a_release_knows_only_its_own_snapshots() {
         assert_eq!(first_to(|it| it.knows_snapshot(&StateMachine::default())), Some(1));
-        for (version, since) in [(6, Some(6)), (7, Some(7)), (8, Some(8)), (9, None)] {
+        for (version, since) in [(6, Some(6)), (7, Some(7)), (8, Some(8)), (9, Some(9)), (10, None)]
+        {
             let raise = encoding::encode_control(&Control::RaiseVersion(ClusterVersion(version)));
             let mut state = StateMachine::default();
             state_file::replay(&mut state, &entry(raise));

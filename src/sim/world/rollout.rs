@@ -2,7 +2,7 @@
 //!
 //! In at least two runs in three, every server has the new binary, which supports the latest
 //! version. In the others, each start is at random with that binary or with an old one, which
-//! supports version 1, 6 or 7, depending on the run. So servers are upgraded and rolled back, until
+//! supports the version of some release. So servers are upgraded and rolled back, until
 //! a leader raises the version beyond the old binary's.
 //! Where the membership changes, one host instead keeps the old binary, so that the version rises
 //! only when it is removed, and it is too old when it is added again. No handshake keeps an old

@@ -6,7 +6,7 @@ pub const DIRECTORY_FORMAT: u32 = 2;
 /// stand for the cluster versions 2 to 5 in the same way, and are refused.
 pub(crate) const DIRECTORY_FORMAT_OF_VERSION_6: u32 = 7;
 /// The format of a directory whose log may have entries of the latest cluster version.
-pub const DIRECTORY_FORMAT_MAX: u32 = 10;
+pub const DIRECTORY_FORMAT_MAX: u32 = 11;
 /// The earlier format, without `snapshots/`. Startup adds that directory.
 pub const DIRECTORY_FORMAT_WITHOUT_SNAPSHOTS: u32 = 1;
 

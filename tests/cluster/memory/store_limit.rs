@@ -15,9 +15,9 @@ fn transactions_and_pipelines_of_short_commands_stop_near_the_limit() {
     cluster.start_all();
     let mut client = cluster.client(1);
     client.retry(&format!("SETRANGE large {} x", MIB - 1));
-    wait_for("the cluster has version 9", LEADER_TIMEOUT, || {
+    wait_for("the cluster has version 10", LEADER_TIMEOUT, || {
         let status = Connection::open(&cluster.address(1)).request("STATUS");
-        status.iter().any(|line| line.ends_with("cluster_version: 9")).then_some(())
+        status.iter().any(|line| line.ends_with("cluster_version: 10")).then_some(())
     });
 
     let mut connection = Connection::open(&cluster.address(1));
@@ -52,9 +52,9 @@ fn workers_drain_a_store_that_is_far_beyond_its_limit() {
     cluster.start_all();
     let mut client = cluster.client(1);
     client.retry("RPUSH jobs a b c");
-    wait_for("the cluster has version 9", LEADER_TIMEOUT, || {
+    wait_for("the cluster has version 10", LEADER_TIMEOUT, || {
         let status = Connection::open(&cluster.address(1)).request("STATUS");
-        status.iter().any(|line| line.ends_with("cluster_version: 9")).then_some(())
+        status.iter().any(|line| line.ends_with("cluster_version: 10")).then_some(())
     });
     client.retry(&format!("SETRANGE large {} x", 4 * MIB));
 

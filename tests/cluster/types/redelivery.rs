@@ -291,8 +291,43 @@ fn the_unconfirmed_pops_of_a_dead_server_go_to_other_workers() {
     let mut other = open(&cluster, follower);
     assert_eq!(text(&mut other, "BZPOPMIN z 0"), "*3 +z +low +1.5");
     assert_eq!(text(&mut other, "LRANGE q 0 -1"), "*3 +a +b +c");
-    // The last pop, one whose write was not noted yet, and two that were too few for a check.
-    assert!(other.integer("LLEN done") <= 4, "later pops have confirmed all but the last few");
+    assert_eq!(other.integer("LLEN done"), 0, "each pop is confirmed by the next");
+}
+
+/// The server is back before the leader has missed it, and returns the pops itself.
+#[cfg(target_os = "linux")]
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_restarted_server_returns_a_long_pipeline_of_pops_in_its_order() {
+    const JOBS: usize = 60_000;
+    /// The replies that fit into the worker's receive buffer need not return.
+    const ARRIVED_MAX: usize = 100;
+    let cluster = Cluster::prepare(3);
+    cluster.set("redis", "redeliver_pops = true");
+    cluster.set("raft", "election_ms = [2000, 3000]");
+    cluster.start_all();
+    let (leader, own) = (cluster.leader(), cluster.follower());
+    let mut operator = open(&cluster, leader);
+    for first in (0..JOBS).step_by(100) {
+        let jobs: String = (first..first + 100).map(|job| format!(" {job:0300}")).collect();
+        operator.integer(&format!("RPUSH q{jobs}"));
+    }
+    let mut worker = open(&cluster, own);
+    SockRef::from(worker.socket()).set_recv_buffer_size(4096).expect("it is open");
+    worker.send(&"LPOP q\n".repeat(JOBS));
+    let mut wait_for_length = |what, is_reached: fn(usize) -> bool| {
+        wait_for(what, Duration::from_secs(60), || {
+            is_reached(operator.integer("LLEN q") as usize).then_some(())
+        });
+    };
+    wait_for_length("the jobs are popped", |length| length < JOBS / 2);
+    cluster.restart(own);
+    wait_for_length("the jobs return", |length| length >= JOBS - ARRIVED_MAX);
+    let mut jobs = Vec::new();
+    for first in (0..JOBS).step_by(1000) {
+        jobs.extend(operator.request(&format!("LRANGE q {first} {}", first + 999)).split_off(1));
+    }
+    assert_eq!(jobs.windows(2).position(|pair| pair[0] > pair[1]), None);
 }
 
 #[test]
@@ -331,12 +366,14 @@ fn a_graceful_stop_confirms_what_its_clients_have_received() {
 fn a_removal_confirms_a_job_in_progress_and_the_server_can_pop_when_it_is_added_again() {
     let cluster = start(3);
     let (mut operator, own) = (open(&cluster, cluster.leader()), cluster.follower());
+    let empty = dataset(&mut operator);
     assert_eq!(operator.integer("RPUSH q job"), 1);
     let mut worker = open(&cluster, own);
     assert_eq!(worker.call("LPOP q"), "+job");
     assert_eq!(operator.integer("LLEN q"), 0);
     assert!(operator.call(&format!("RAFT REMOVE {own}")).starts_with('+'));
     assert_eq!(operator.call("BLPOP q 1"), "_");
+    wait_for_dataset(&mut operator, &empty);
     assert!(operator.call(&format!("RAFT ADD {own}")).starts_with('+'));
     assert_eq!(operator.integer("RPUSH q next"), 1);
     assert_eq!(cluster.client(own).retry("LLEN q"), ":1");

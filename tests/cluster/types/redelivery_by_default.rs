@@ -1,4 +1,5 @@
-//! With default settings, pops behave as in Redis until a server fails, and then none is lost.
+//! With default settings, blocking pops behave as in Redis until a server fails, and then none is
+//! lost.
 
 use std::process::Command;
 use std::thread;
@@ -13,8 +14,26 @@ use crate::support::{
     wait_for,
 };
 
+pub(super) fn start_with_metrics(count: usize) -> Cluster {
+    let cluster = Cluster::prepare(count);
+    cluster.set("raft", "election_ms = [1000, 1500]");
+    cluster.enable_http();
+    cluster.start_all();
+    cluster
+}
+
+/// A pop that is still held would return later. The gauge follows the settler's checks, so it must
+/// stay at 0 for several of them.
+pub(super) fn wait_until_no_pop_is_held(cluster: &Cluster, id: usize) {
+    let is_none_held = |_| {
+        thread::sleep(Duration::from_millis(100));
+        cluster.metrics(id).get("pops_held") == 0.0
+    };
+    wait_for("no pop is held", REPLY_TIMEOUT, || (0..3).all(is_none_held).then_some(()));
+}
+
 /// A worker that has sent these pops, and whose host takes none of their replies.
-fn stalled_worker(cluster: &Cluster, id: usize, pops: &str) -> Connection {
+pub(super) fn stalled_worker(cluster: &Cluster, id: usize, pops: &str) -> Connection {
     let connect = || Connection::try_open(&cluster.address(id), Protocol::Resp, REPLY_TIMEOUT);
     let mut producer = connect().expect("it listens");
     assert_eq!(producer.call(&format!("SET large {}", "x".repeat(400_000))), "+OK");
@@ -32,15 +51,15 @@ fn a_reset_or_a_short_silence_confirms_a_pop() {
         let _idle = driver.select(&cluster);
         let mut operator = open(&cluster, 1);
         let empty = dataset(&mut operator);
-        for (push, pop) in [("RPUSH q job", "LPOP q"), ("SADD s job", "SPOP s")].repeat(5) {
-            assert_eq!(operator.integer(push), 1, "an earlier job has returned");
+        for _ in 0..10 {
+            assert_eq!(operator.integer("RPUSH q job"), 1, "an earlier job has returned");
             let mut jedis = open(&cluster, 1);
-            assert_eq!(jedis.call(pop), "+job");
+            assert_eq!(text(&mut jedis, "BLPOP q 0"), "*2 +q +job");
             reset(jedis);
         }
         assert_eq!(operator.integer("RPUSH other job"), 1);
         let mut silent = open(&cluster, 1);
-        assert_eq!(silent.call("LPOP other"), "+job");
+        assert_eq!(text(&mut silent, "BLPOP other 0"), "*2 +other +job");
         wait_for_dataset(&mut operator, &empty);
     }
 }
@@ -50,15 +69,22 @@ fn a_reset_or_a_short_silence_confirms_a_pop() {
 fn a_failure_returns_what_has_not_arrived_unless_it_was_deleted_since() {
     let cluster = Cluster::start(3);
     let (mut operator, failing) = (open(&cluster, cluster.leader()), cluster.follower());
-    for push in ["RPUSH q a", "SADD s a b", "RPUSH purged a"] {
+    for push in ["RPUSH q a", "ZADD z 1 a 2 b", "RPUSH purged a"] {
         assert!(operator.integer(push) > 0);
     }
-    let _worker = stalled_worker(&cluster, failing, "LPOP q\nSPOP s 2\nLPOP purged\n");
-    assert_eq!(["DEL purged", "SREM s b"].map(|it| operator.integer(it)), [0, 0]);
+    let pops = "BLPOP q 0\nBZMPOP 0 1 z MIN COUNT 2\nBLPOP purged 0\n";
+    let _worker = stalled_worker(&cluster, failing, pops);
+    assert_eq!(["DEL purged", "ZREM z b"].map(|it| operator.integer(it)), [0, 0]);
     cluster.kill(failing);
     assert_eq!(text(&mut operator, "BLPOP q 0"), "*2 +q +a");
-    assert_eq!(text(&mut operator, "SMEMBERS s"), "*1 +a");
+    assert_eq!(text(&mut operator, "ZRANGE z 0 -1"), "*1 +a");
     assert_eq!(operator.integer("EXISTS purged"), 0);
+}
+
+/// Reads what a [`stalled_worker`] has been sent for `BLPOP q 0`.
+fn read_job(worker: &mut Connection) {
+    assert_eq!(worker.line().len(), 400_001);
+    assert_eq!(worker.reply(), ["*2", "+q", "+job"]);
 }
 
 #[cfg(target_os = "linux")]
@@ -68,10 +94,55 @@ fn a_slow_reader_keeps_its_element() {
     let cluster = Cluster::start(3);
     let mut operator = open(&cluster, cluster.leader());
     assert_eq!(operator.integer("RPUSH q job"), 1);
-    let mut worker = stalled_worker(&cluster, cluster.follower(), "LPOP q\n");
+    let mut worker = stalled_worker(&cluster, cluster.follower(), "BLPOP q 0\n");
     thread::sleep(Duration::from_secs(40));
     assert_eq!(operator.integer("LLEN q"), 0);
-    assert_eq!([worker.line().len(), worker.line().len()], [400_001, "+job".len()]);
+    read_job(&mut worker);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_server_that_stands_still_for_some_seconds_keeps_its_pops() {
+    let cluster = Cluster::start(3);
+    let (leader, stalling) = (cluster.leader(), cluster.follower());
+    let mut operator = open(&cluster, leader);
+    assert_eq!(operator.integer("RPUSH q job"), 1);
+    let mut worker = stalled_worker(&cluster, stalling, "BLPOP q 0\n");
+    cluster.pause(stalling);
+    assert_eq!(operator.call("BLPOP q 4"), "_");
+    cluster.resume(stalling);
+    read_job(&mut worker);
+}
+
+/// The pops commit while their server is paused, so it learns of them after they have returned.
+#[test]
+#[ignore = "slow: the pops of a silent server return after 30 s"]
+fn the_pops_of_a_frozen_server_return_in_order_and_it_does_not_deliver_them_when_it_wakes() {
+    let cluster = Cluster::prepare(3);
+    cluster.set("raft", "election_ms = [3000, 4000]");
+    cluster.start_all();
+    let (leader, frozen) = (cluster.leader(), cluster.follower());
+    let mut operator = open(&cluster, leader);
+    assert_eq!(operator.integer("RPUSH q a b c"), 3);
+    let _first_worker = stalled_worker(&cluster, frozen, "BLPOP q 0\n");
+    let mut worker = open(&cluster, frozen);
+    assert_eq!(worker.call("PING"), "+PONG");
+
+    cluster.pause(leader);
+    worker.send("BLPOP q 0\n");
+    thread::sleep(Duration::from_secs(1)); // the pop is forwarded, and is younger than the first
+    cluster.pause(frozen);
+    cluster.resume(leader);
+    wait_for_reply(&cluster, leader, "LLEN q", ":1");
+    wait_for("the jobs return", Duration::from_secs(45), || {
+        (operator.integer("LLEN q") == 3).then_some(())
+    });
+    assert_eq!(text(&mut operator, "LRANGE q 0 -1"), "*3 +a +b +c");
+
+    cluster.resume(frozen);
+    let reply = worker.try_reply().unwrap_or_default();
+    assert!(!reply.contains(&"+b".to_owned()), "the job is in the queue, and in {reply:?}");
 }
 
 #[cfg(target_os = "linux")]
@@ -81,13 +152,13 @@ fn a_slow_reader_gets_its_element_once_despite_a_reset_or_a_graceful_stop() {
         let cluster = Cluster::start(3);
         let (mut operator, own) = (open(&cluster, cluster.leader()), cluster.follower());
         assert_eq!(operator.integer("RPUSH q job"), 1);
-        let mut worker = stalled_worker(&cluster, own, "LPOP q\n");
+        let mut worker = stalled_worker(&cluster, own, "BLPOP q 0\n");
         thread::sleep(Duration::from_millis(500)); // a stall is defined by its length
         if stops {
             cluster.signal(own, Signal::TERM);
             assert!(cluster.wait_exit(own, REPLY_TIMEOUT).success());
         }
-        assert_eq!([worker.line().len(), worker.line().len()], [400_001, "+job".len()]);
+        read_job(&mut worker);
         reset(worker);
         assert_eq!(operator.call("BLPOP q 3"), "_");
     }
@@ -96,12 +167,13 @@ fn a_slow_reader_gets_its_element_once_despite_a_reset_or_a_graceful_stop() {
 #[test]
 fn removing_a_running_server_neither_repeats_nor_loses_a_job() {
     const JOBS: usize = 20_000;
-    let cluster = Cluster::start_with_stable_leader(3);
-    let (mut operator, removed) = (open(&cluster, cluster.leader()), cluster.follower());
+    let cluster = start_with_metrics(3);
+    let (leader, removed) = (cluster.leader(), cluster.follower());
+    let mut operator = open(&cluster, leader);
     assert_eq!(operator.integer(&format!("RPUSH q{}", " job".repeat(JOBS))), JOBS as i64);
     let work = |mut worker: Connection| {
         let mut jobs = 0;
-        while worker.call("LPOP q") == "+job" {
+        while text(&mut worker, "BLPOP q 0") == "*2 +q +job" {
             jobs += 1;
             thread::sleep(Duration::from_millis(5)); // the job, while its pop is unconfirmed
         }
@@ -113,9 +185,9 @@ fn removing_a_running_server_neither_repeats_nor_loses_a_job() {
         assert!(operator.call(&format!("RAFT REMOVE {removed}")).starts_with('+'));
         workers.into_iter().map(|worker| worker.join().expect("it does not panic")).sum()
     });
-    // By then, the leader would have returned what the removed server had not confirmed.
-    assert_eq!(operator.call("BLPOP other 2"), "_");
     assert_eq!(done + operator.integer("LLEN q"), JOBS as i64);
+    wait_until_no_pop_is_held(&cluster, leader);
+    assert_eq!(cluster.metrics(leader).get("pops_returned_total"), 0.0);
 }
 
 #[test]
@@ -129,7 +201,7 @@ fn a_backup_holds_no_element_that_was_received_before_it_began() {
     };
     let mut worker = open(&cluster, 1);
     assert_eq!(worker.integer("RPUSH q done waiting"), 2);
-    assert_eq!(worker.call("LPOP q"), "+done");
+    assert_eq!(text(&mut worker, "BLPOP q 0"), "*2 +q +done");
     run(&["backup", "--to", "copy.snap"]);
     cluster.kill(1);
     let data = cluster.data(1).display().to_string();

@@ -11,7 +11,7 @@ use crate::support::{BINARY, Load, Release, StopOnDrop, output_within, releases,
 const SCRIPT: &str =
     r#"EVAL "for i = 1, 1000 do redis.call('HINCRBY', KEYS[1], 'n', 1) end return 1" 1 hash"#;
 
-const LATEST_VERSION: u64 = 9;
+const LATEST_VERSION: u64 = 10;
 
 #[test]
 #[ignore = "release: needs the released binaries"]
@@ -68,7 +68,7 @@ fn upgrade_under_load_from(Release { name, cluster_version: old, binary }: Relea
     }
     let output = output_within(mixed.command("serve", 2, Old), TIMEOUT);
     assert_eq!(output.status.code(), Some(4), "{}", text(&output));
-    assert!(text(&output).contains("has directory format 10"), "{}", text(&output));
+    assert!(text(&output).contains("has directory format 11"), "{}", text(&output));
 }
 
 #[test]

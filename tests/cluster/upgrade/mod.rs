@@ -88,7 +88,7 @@ fn an_old_member_holds_the_version_down(mixed: &MixedCluster) {
     mixed.wait_for_compaction(1);
     assert_version_1(mixed, 1);
     let table = mixed.status_table();
-    assert!(table.contains("cluster version 1; 9 waits for n3 "), "{table}");
+    assert!(table.contains("cluster version 1; 10 waits for n3 "), "{table}");
 
     mixed.serve(3, Old);
     mixed.wait_until_ready();
@@ -99,7 +99,7 @@ fn an_old_member_holds_the_version_down(mixed: &MixedCluster) {
 /// Checks server `id`, which runs the new build.
 fn assert_version_1(mixed: &MixedCluster, id: usize) {
     assert_eq!(mixed.number(id, "cluster_version"), 1);
-    assert_eq!(mixed.number(id, "cluster_version_max"), 9);
+    assert_eq!(mixed.number(id, "cluster_version_max"), 10);
     let mut client = mixed.cluster.client(id);
     let refusal = "-ERR TIME needs cluster version 6, and the cluster is at version 1";
     let reply = client.retry("TIME");
@@ -116,15 +116,15 @@ fn assert_version_1(mixed: &MixedCluster, id: usize) {
 fn the_last_upgrade_raises_the_version(mixed: &MixedCluster) {
     mixed.restart(3, New);
     mixed.wait_until("the version rises", &MEMBERS, || {
-        MEMBERS.iter().all(|id| mixed.number(*id, "cluster_version") == 9)
+        MEMBERS.iter().all(|id| mixed.number(*id, "cluster_version") == 10)
     });
     let table = mixed.status_table();
-    assert!(table.contains("cluster version 9\n"), "{table}");
+    assert!(table.contains("cluster version 10\n"), "{table}");
     mixed.wait_until("TIME works", &MEMBERS, || {
         MEMBERS.iter().all(|id| mixed.cluster.client(*id).retry("TIME").starts_with("*2\n"))
     });
     mixed.restart_from_snapshot(1, New, 3);
-    assert_eq!(mixed.number(1, "cluster_version"), 9);
+    assert_eq!(mixed.number(1, "cluster_version"), 10);
 }
 
 /// It says why, receives nothing, and joins once it has been upgraded.
@@ -138,7 +138,7 @@ fn an_old_server_cannot_join(mixed: &MixedCluster) {
     mixed.wait_until("the old server logs the refusal", &all, || {
         cluster.log_text(JOINER).contains(reason)
     });
-    let refusal = "-ERR server 4 is too old for cluster version 9";
+    let refusal = "-ERR server 4 is too old for cluster version 10";
     mixed.wait_until(
         "the leader refuses to add the old server",
         &all,
@@ -164,7 +164,7 @@ fn the_old_binary_refuses_upgraded_directories(mixed: &MixedCluster) {
         let output = output_within(mixed.command("serve", id, Old), TIMEOUT);
         let printed = text(&output);
         assert_eq!(output.status.code(), Some(4), "{printed}");
-        assert!(printed.contains("has directory format 10, but 2 is expected"), "{printed}");
+        assert!(printed.contains("has directory format 11, but 2 is expected"), "{printed}");
         let after = files_in(&mixed.cluster.data(id));
         let changed =
             before.keys().chain(after.keys()).find(|it| before.get(*it) != after.get(*it));

@@ -27,9 +27,7 @@ DRIVERS = {
 
 # src/docs/use/redis.md lists these.
 DIFFERENCES = {
-    "a_batch_that_takes_something": {
-        name: (JOBS, ["job"], 1) for name in ["LPOP", "SPOP", "BLPOP", "EXEC"]
-    },
+    "a_batch_that_takes_something": {"BLPOP": (JOBS, ["job"], 1)},
 }
 
 

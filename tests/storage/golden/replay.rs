@@ -55,6 +55,7 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                 Some(("call", words)) => encoding::encode(&call(words), revision),
                 Some(("draining", words)) => draining(words),
                 Some(("holding", words)) => holding(words),
+                Some(("confirming", words)) => confirming(words),
                 Some(("eval", json)) => encoding::encode(&eval(json), revision),
                 Some(("function", json)) => encoding::encode(&function(json), revision),
                 Some(("fcall", json)) => encoding::encode(&fcall(json), revision),
@@ -138,9 +139,19 @@ fn draining(line: &str) -> byteview::ByteView {
 
 /// The same for `NUMBER[,CONFIRMED…] CALL`.
 fn holding(line: &str) -> byteview::ByteView {
-    let (numbers, line) = line.split_once(' ').expect("numbers and a call");
-    let numbers: Vec<u64> = numbers.split(',').map(|it| it.parse().expect("a number")).collect();
-    annotated((0x7a_u8, numbers[0], &numbers[1..]), line)
+    let (numbers, call) = split_numbers(line);
+    annotated((0x7a_u8, numbers[0], &numbers[1..]), call)
+}
+
+/// The same for `CONFIRMED[,CONFIRMED…] CALL`.
+fn confirming(line: &str) -> byteview::ByteView {
+    let (numbers, call) = split_numbers(line);
+    annotated((0x79_u8, numbers), call)
+}
+
+fn split_numbers(line: &str) -> (Vec<u64>, &str) {
+    let (numbers, call) = line.split_once(' ').expect("numbers and a call");
+    (numbers.split(',').map(|it| it.parse().expect("a number")).collect(), call)
 }
 
 fn annotated(annotation: impl serde::Serialize, line: &str) -> byteview::ByteView {
@@ -210,6 +221,7 @@ fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
         "v9_geo",
         "v9",
         "v9_functions",
+        "v10",
     ];
     assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
     for name in names {

@@ -62,7 +62,7 @@ const ACCEPTED: &str = "
     LOCK NEW v LEASE 2, LOCKQUEUE # NEW LEASE 2 WAIT 0, LOCKLEAVE # 2 2, UNLOCK # 2";
 
 fn draining(limit: StoreLimit) -> Annotations {
-    Annotations { hold: None, limit: Some(limit) }
+    Annotations { limit: Some(limit), ..Annotations::default() }
 }
 
 fn cases(list: &str) -> impl Iterator<Item = &str> {

@@ -2,13 +2,13 @@
 
 use super::{Client, render, unescape};
 use crate::kv::request::{Action, Proposal, ScriptAction, ScriptCall, Statement};
-use crate::kv::request::{Annotations, PopHold, RequestId, encoding};
+use crate::kv::request::{Annotations, RequestId, encoding};
 
 impl Client {
     /// Applies a write as server 1's pop with this number.
     fn hold(&mut self, number: u64, confirmed: &[u64], proposal: Proposal) -> String {
-        let hold = Some(PopHold { number, confirmed: confirmed.to_vec() });
-        let annotations = Annotations { hold, limit: None };
+        let confirmed = confirmed.to_vec();
+        let annotations = Annotations { hold: Some(number), confirmed, limit: None };
         let mut bytes = encoding::encode_annotated(&proposal, 0, &annotations);
         let (machine, now_ms) = (&mut self.server.machine, self.server.now_ms);
         let index = machine.applied_index() + 1;

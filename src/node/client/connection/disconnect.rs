@@ -1,16 +1,15 @@
 //! A [`Connection`] whose client has closed its socket without waiting for the replies.
 //!
 //! The writes that have arrived are still executed, in order, as in Redis. Replies are discarded,
-//! so reads are left out. So are pops, LOCK and blocking commands, because nobody would get what
-//! they take. Only a command that blocks ends the connection, again as in Redis.
+//! so reads are left out. So are LOCK and the blocking commands, because nobody would get what they
+//! take, but a transaction is executed whole. Only a command that blocks ends the connection, again
+//! as in Redis.
 
 use std::io::ErrorKind;
 
 use super::{Connection, Phase};
-use crate::kv::reply::Reply;
-use crate::kv::request::{Action, Proposal, Query, Statement};
+use crate::kv::request::Proposal;
 use crate::node::ext::blocking::connection::blocking_call;
-use crate::protocol::Protocol;
 use crate::protocol::types::request::ClientRequest;
 
 /// Dropped writes are counted in this many of the chunks that were read ahead. Any thread may do
@@ -38,29 +37,18 @@ impl Connection {
         }
     }
 
-    /// Removes the parts of `request` that are of no use without a client. Returns the reply, if
-    /// nothing is left to execute. `protocol` is that of the reply.
-    pub(super) fn strip_for_gone_client(
-        request: &mut ClientRequest,
-        protocol: Protocol,
-    ) -> Option<Reply> {
-        // After CLIENT REPLY OFF, a pop is meant to drop its element.
-        let takes =
-            |it: &Statement| it.pops() && protocol != Protocol::Silence || it.action.takes_lock();
-        let is_skipped = blocking_call(request).is_none()
-            && match request {
-                ClientRequest::Read(_) | ClientRequest::StaleRead(_) => true,
-                ClientRequest::Write(Proposal::Single(statement)) => takes(statement),
-                ClientRequest::Write(Proposal::Transaction { statements, .. }) => {
-                    for statement in statements.iter_mut().filter(|it| takes(it)) {
-                        statement.action = Action::Query(Query::Acknowledge);
-                    }
-                    false
-                }
-                // The client of a ONCE can get the reply by repeating the request.
-                _ => false,
-            };
-        is_skipped.then_some(Reply::Nothing)
+    /// Whether `request` is left out because its client has gone.
+    pub(super) fn is_useless_without_client(&self, request: &ClientRequest) -> bool {
+        // A wait finds out whether its command blocks, and takes nothing.
+        if !self.disconnect.is_client_gone || blocking_call(request).is_some() {
+            return false;
+        }
+        match request {
+            ClientRequest::Read(_) | ClientRequest::StaleRead(_) => true,
+            ClientRequest::Write(Proposal::Single(statement)) => statement.action.takes_lock(),
+            // The client of a ONCE can get the reply by repeating the request.
+            _ => false,
+        }
     }
 
     /// Frees the input that will never be handled.

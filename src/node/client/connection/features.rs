@@ -111,13 +111,9 @@ impl Connection {
         self.close_if(decision.flatten());
     }
 
-    /// The driver begins a turn, in which it may have received input.
-    pub(super) fn on_turn(&mut self, has_input: bool) {
+    /// The driver begins a turn.
+    pub(super) fn on_turn(&mut self) {
         self.ext.pubsub.is_publishing = false;
-        // What is read from a closed socket does not show that a reply has arrived.
-        if has_input && self.ext.redelivery.has_in_transit() && !self.disconnect.is_client_gone {
-            self.ext.redelivery.observe_input(&self.session);
-        }
     }
 
     /// A write is about to be submitted. Returns what its entry must carry, or its refusal.
@@ -129,13 +125,11 @@ impl Connection {
         let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
         self.ext.sentinel.has_written = true;
         let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
-        let hold = match proposal.pops() {
-            true => {
-                self.with_pops(|it, view| it.begin(slot, proposal.statements(), false, view))?
-            }
-            false => None,
-        };
-        Ok(Annotations { hold, limit })
+        let mut hold = None;
+        if proposal.pops() {
+            hold = self.with_pops(|pops, view| pops.begin(slot, proposal, view))?;
+        }
+        Ok(self.annotate(slot, proposal.pops(), hold, limit))
     }
 
     /// Like `on_write`, for each attempt of a blocking command.
@@ -145,13 +139,34 @@ impl Connection {
         attempt: &Statement,
         may_be_gone: bool,
     ) -> Result<Annotations, Reply> {
-        let statements = std::slice::from_ref(attempt);
         self.ext.redelivery.abandon(slot); // an earlier attempt, which has found nothing
-        let hold = match attempt.pops() {
-            true => self.with_pops(|pops, view| pops.begin(slot, statements, may_be_gone, view))?,
-            false => None,
-        };
-        Ok(Annotations { hold, limit: self.growth_limit(attempt.action.takes_lock()) })
+        if attempt.only_reads() {
+            return Ok(Annotations::default());
+        }
+        let mut hold = None;
+        if attempt.pops() {
+            hold =
+                self.with_pops(|it, view| it.begin_blocking(slot, attempt, may_be_gone, view))?;
+        }
+        let limit = self.growth_limit(attempt.action.takes_lock());
+        Ok(self.annotate(slot, attempt.pops(), hold, limit))
+    }
+
+    fn annotate(
+        &mut self,
+        slot: Slot,
+        is_pop: bool,
+        hold: Option<u64>,
+        limit: Option<StoreLimit>,
+    ) -> Annotations {
+        if is_pop && hold.is_none() {
+            self.final_pops.begin(slot);
+        }
+        let confirmations = &mut self.ext.redelivery.confirmations;
+        let is_confirming = confirmations.has_unsent()
+            && (hold.is_some() || self.settings.version() >= since::CONFIRMING_WRITES);
+        let confirmed = if is_confirming { confirmations.take_for(slot) } else { Vec::new() };
+        Annotations { hold, confirmed, limit }
     }
 
     /// Only the state machine knows whether a LOCK repeats an earlier request. So at `maxmemory` a
@@ -170,6 +185,8 @@ impl Connection {
         if self.ext.redelivery.has_in_transit() {
             self.ext.redelivery.observe_reply(slot, reply);
         }
+        self.ext.redelivery.confirmations.observe_reply(slot, reply);
+        self.final_pops.observe_reply(slot, reply);
     }
 
     /// The socket has taken `bytes` of the output.
@@ -177,6 +194,7 @@ impl Connection {
         if self.ext.redelivery.has_in_transit() {
             self.ext.redelivery.observe_sent(bytes, &self.replies);
         }
+        self.final_pops.observe_sent(&self.replies);
         if let Some(feed) = &mut self.ext.feed {
             feed.retry_if_postponed(&self.replies);
         }
@@ -196,6 +214,11 @@ impl Connection {
 
     /// Whether the client may take any time to read its replies, because they have popped elements.
     pub fn waits_for_reader(&self) -> bool {
-        self.ext.redelivery.waits_for_reader()
+        self.ext.redelivery.waits_for_reader() || self.would_lose_elements()
+    }
+
+    /// Whether ending the connection now would lose popped elements.
+    pub fn would_lose_elements(&self) -> bool {
+        self.final_pops.has_unsent_elements()
     }
 }

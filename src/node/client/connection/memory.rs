@@ -161,6 +161,11 @@ impl Connection {
         (self.memory.is_client_behind, self.memory.uses_budget) = (true, true);
     }
 
+    /// Whether the socket has been full, and the output has not been empty since.
+    pub fn is_client_behind(&self) -> bool {
+        self.memory.is_client_behind
+    }
+
     /// Whether a socket of the usual size would have accepted the whole output.
     pub fn fits_usual_socket(&self) -> bool {
         self.unsent_bytes() < self.replies.budget().sockets.shortfall_bytes()

@@ -18,6 +18,7 @@
 //! next one may be parsed. Every request needs its user's rights (`rights.rs`, `login.rs`,
 //! `confirm.rs`) and memory (`memory.rs`, `read_ahead.rs`). `closing.rs` ends a connection,
 //! and `disconnect.rs` handles the input of a client that has not waited for its replies.
+//! `popped.rs` knows whether ending it would lose popped elements.
 //!
 //! Each feature keeps its own state in the field `ext`, as [`features`] describes. A plain read or
 //! write only tests that they are idle, and never enters `listening.rs` or `waiting.rs`.
@@ -33,6 +34,7 @@ mod local_steps;
 pub mod login;
 pub mod memory;
 mod pipeline;
+mod popped;
 pub mod read_ahead;
 mod requests;
 mod rights;
@@ -56,6 +58,7 @@ use self::features::Features;
 pub use self::features::View;
 use self::memory::MemoryUse;
 use self::pipeline::Pipeline;
+use self::popped::FinalPops;
 use self::rights::AccessState;
 use super::reply_queue::ReplyQueue;
 use super::settings::RuntimeSettings;
@@ -112,8 +115,6 @@ pub struct TurnReport {
     pub is_publishing: bool,
     pub is_unauthenticated: bool,
     pub is_blocked_on_keys: bool,
-    /// The client has probably received the reply to a pop.
-    pub has_pop_to_check: bool,
     /// An answer may yet arrive, and with it a refusal that needs a call to `advance`.
     pub may_be_refused: bool,
 }
@@ -143,6 +144,7 @@ pub struct Connection {
     blocked: Option<Blocked>,
     pipeline: Pipeline,
     pub disconnect: Disconnect,
+    final_pops: FinalPops,
     access: AccessState,
     memory: MemoryUse,
     ext: Features,
@@ -204,6 +206,7 @@ impl Connection {
             blocked: None,
             pipeline: Pipeline::default(),
             disconnect: Disconnect::default(),
+            final_pops: FinalPops::default(),
             settings: Arc::clone(settings),
             followed_generation: None,
             is_excluded: false,
@@ -429,7 +432,6 @@ impl Connection {
             is_publishing: self.ext.pubsub.is_publishing,
             is_unauthenticated: self.is_unauthenticated(),
             is_blocked_on_keys: self.is_blocked_on_keys(),
-            has_pop_to_check: self.awaits_receipt() && self.ext.redelivery.has_input_to_check(),
             may_be_refused: self.replies.awaits_answer() || self.pipeline.is_withholding,
         }
     }

@@ -57,7 +57,7 @@ impl Connection {
         if !received.is_empty() {
             self.observe_input(now);
         }
-        self.on_turn(!received.is_empty());
+        self.on_turn();
         self.pipeline.is_timing_pause = false;
         self.session.lend_buffer(received);
         let action = loop {

@@ -30,11 +30,10 @@ impl Connection {
         if let Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)) = incoming.step {
             return self.learn_version();
         }
-        if self.disconnect.is_client_gone
-            && let Step::Execute(request) = &mut incoming.step
-            && let Some(reply) = Connection::strip_for_gone_client(request, incoming.protocol)
+        if let Step::Execute(request) = &incoming.step
+            && self.is_useless_without_client(request)
         {
-            incoming.step = Step::Reply(reply);
+            incoming.step = Step::Reply(Reply::Nothing);
         }
         let mut pending = self.begin_request(&incoming);
         self.access.is_settled = false; // the session may have logged out

@@ -11,6 +11,7 @@ pub mod pipelines;
 pub mod waiters;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use parking_lot::Mutex;
 
@@ -30,6 +31,7 @@ pub fn start() -> SharedWaiters {
     SharedWaiters {
         waiters: Mutex::default(),
         is_empty: true.into(),
+        are_pops_paused: false.into(),
         started: clock::now(),
         keys: Arc::default(),
     }
@@ -85,6 +87,12 @@ pub fn leave(node: &Node, client: ClientId) {
     }
 }
 
+/// The server is stopping, and accepts no more connections. See [`Waiters::dismiss_paused`].
+pub fn dismiss_paused(node: &Node) {
+    node.blocking.update_if_any(|waiters| waiters.dismiss_paused(Unhealthy::Stopping));
+    proceed(node);
+}
+
 fn proceed(node: &Node) {
     wake_all(intercept_answers(node, Vec::new()).iter().map(Arc::as_ref));
 }
@@ -98,6 +106,7 @@ fn carry_out(
     answers: &mut Vec<Answered>,
 ) -> Vec<Arc<Client>> {
     let (mut requests, mut ended) = (Vec::new(), Vec::new());
+    waiters.pause_pops(node.blocking.are_pops_paused.load(Relaxed));
     // A waiter that leaves passes its turn on, which creates more orders.
     while let orders = waiters.take_orders()
         && !orders.is_empty()

@@ -22,6 +22,8 @@ pub struct SharedWaiters {
     pub(super) waiters: Mutex<Waiters>,
     /// Nobody waits, so the lock need not be taken.
     pub(super) is_empty: AtomicBool,
+    /// See [`Waiters::pause_pops`]. The ticker sets it, and must not wait for the lock.
+    pub are_pops_paused: AtomicBool,
     pub(super) started: Instant,
     pub keys: Arc<WaitedKeys>,
 }

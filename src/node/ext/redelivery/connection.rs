@@ -1,32 +1,39 @@
-//! Follows the reply to each pop of a connection, and collects the evidence for its
+//! Follows the reply to each held pop of a connection, and collects the evidence for its
 //! [`verdict`](super::verdict).
+//!
+//! An element must not return while its reply can still arrive, or two clients would get it. So the
+//! server resets a connection before it abandons an unacknowledged reply. The leader cannot do that
+//! when it returns overdue pops. Each pop therefore *expires* a little earlier at its own server,
+//! unless the settler has renewed it.
 
 use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::confirmations::Confirmations;
+use super::rule::Rule;
 use super::verdict::{Evidence, Link, Progress, Verdict, decide};
 use super::{Redelivery, SharedLedger};
 use crate::config::RedeliverPops;
-use crate::kv::access::AclCategory;
-use crate::kv::cluster::since;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
-use crate::kv::request::{Action, PopHold, Statement};
+use crate::kv::request::{Proposal, Statement};
+use crate::node::client::ClientSocket;
 use crate::node::client::connection::View;
 use crate::node::client::reply_queue::ReplyQueue;
 use crate::protocol::{Protocol, Session};
 use crate::server::gateway::Slot;
-use crate::server::redelivery::HELD_MS_MAX;
-use crate::transport::send_queue::SendQueue;
+use crate::server::redelivery::{HELD_MS_MAX, RENEWED_AFTER_MS};
+use crate::transport::send_queue::{HostState, SendQueue};
 
 /// Longer than TCP delays an acknowledgement.
 const STALL_MIN: Duration = Duration::from_millis(250);
 
-/// Asking TCP takes four system calls. So within this time of a check that found everything
-/// acknowledged, a busy worker causes another only if that covers several pops.
-const CHECK_INTERVAL: Duration = Duration::from_millis(10);
-const UNCHECKED_POPS_MAX: usize = 3;
+/// The age at which a pop expires. The margin allows for a late check, and for clocks that drift.
+const EXPIRY_AGE: Duration = Duration::from_millis(HELD_MS_MAX - 5_000);
+
+const RENEWAL_AGE: Duration = Duration::from_millis(RENEWED_AFTER_MS);
 
 /// With more pops in transit, any input counts as a later request. A pipeline that never pauses
 /// would otherwise fill the memory for pops.
@@ -48,12 +55,13 @@ pub struct Pops {
     pub(super) has_earlier_input: bool,
     /// The input had ended before that reply.
     pub(super) has_left_early: bool,
-    /// When TCP last had nothing unacknowledged.
-    all_acknowledged_at: Option<Instant>,
     /// At the last check, a reply had been unacknowledged for [`STALL_MIN`].
     is_stalled: bool,
-    /// At the last check, the client's host did not answer.
-    is_unreachable: bool,
+    /// As of the last check.
+    host: HostState,
+    /// When the settler last found that none of these pops was due for a renewal.
+    fresh_at: Option<Instant>,
+    pub confirmations: Confirmations,
     /// The first error that was taken from the socket.
     pub socket_error: Option<ErrorKind>,
     closing: Option<Closing>,
@@ -63,8 +71,9 @@ pub struct Pop {
     number: u64,
     slot: Slot,
     stage: Stage,
-    /// See [`verdict`](super::verdict).
-    is_strict: bool,
+    rule: Rule,
+    /// This is before its entry was appended, from which the leader counts its age.
+    begun_at: Instant,
 }
 
 /// A client that has sent nothing since these times has received what was acknowledged before.
@@ -96,7 +105,6 @@ enum Stage {
 /// The driver is done with the connection.
 #[derive(Clone, Copy)]
 struct Closing {
-    at: Instant,
     is_outage: bool,
     is_stopping: bool,
     /// The TCP connection no longer exists, and its errors have been noted.
@@ -109,46 +117,69 @@ impl Pops {
         Pops { setting: redelivery.setting, ledger, ..Pops::default() }
     }
 
-    /// Call it for a request that pops. Returns what its entry must carry, or its refusal. The pop
-    /// of a client that `may_be_gone` is under the strict rule, whatever the setting.
+    /// Call it for a write that pops, unless it is a blocking pop outside a transaction. Returns
+    /// the number under which it is to be held, if any, or its refusal.
     pub fn begin(
         &mut self,
         slot: Slot,
-        statements: &[Statement],
+        proposal: &Proposal,
+        view: View,
+    ) -> Result<Option<u64>, Reply> {
+        match Rule::of_write(self.setting, proposal, self.version(&view)) {
+            Some(rule) => self.hold(slot, proposal.statements(), rule, view),
+            None => Ok(None),
+        }
+    }
+
+    /// Like `begin`, for each attempt of a blocking pop.
+    pub fn begin_blocking(
+        &mut self,
+        slot: Slot,
+        attempt: &Statement,
         may_be_gone: bool,
         view: View,
-    ) -> Result<Option<PopHold>, Reply> {
-        let ledger = &self.ledger;
-        let version = ledger.log_version.max(view.settings.version());
-        let is_usual = self.setting != RedeliverPops::Never && version >= since::DISCARDED_POPS;
-        let is_strict = may_be_gone
-            || self.setting == RedeliverPops::InDoubt && statements.iter().any(pops_in_order);
-        if !(is_usual || is_strict && version >= since::REDELIVERY)
-            || view.replies.protocol(slot) == Protocol::Silence
-        {
+    ) -> Result<Option<u64>, Reply> {
+        match Rule::of_blocking_pop(self.setting, may_be_gone, self.version(&view)) {
+            Some(rule) => self.hold(slot, std::slice::from_ref(attempt), rule, view),
+            None => Ok(None),
+        }
+    }
+
+    fn version(&self, view: &View) -> ClusterVersion {
+        self.ledger.log_version.max(view.settings.version())
+    }
+
+    fn hold(
+        &mut self,
+        slot: Slot,
+        statements: &[Statement],
+        rule: Rule,
+        view: View,
+    ) -> Result<Option<u64>, Reply> {
+        if view.replies.protocol(slot) == Protocol::Silence {
             return Ok(None);
         }
-        let mut pops = ledger.pops.lock();
+        let mut pops = self.ledger.pops.lock();
         let bytes = pops.in_transit_bytes();
-        if !ledger.limit.allows(bytes) {
+        if !self.ledger.limit.allows(bytes) {
             // Many libraries drop all replies of a pipeline if one is an error.
-            return match is_strict {
-                false => Ok(None),
-                true => Err(Reply::error(&format!(
+            return match rule {
+                Rule::Usual => Ok(None),
+                Rule::Strict => Err(Reply::error(&format!(
                     "OOM the pops whose replies this server's clients have not read take {bytes} \
                      bytes (redis.redeliver_pops); nothing was executed, send shorter pipelines"
                 ))),
             };
         }
-        let hold = pops.begin(view.id, statements);
-        let (number, stage) = (hold.number, Stage::Pending);
-        self.in_transit.push_back(Pop { number, slot, stage, is_strict });
-        Ok(Some(hold))
+        let number = pops.begin(view.id, statements);
+        let begun_at = view.replies.meter.now();
+        self.in_transit.push_back(Pop { number, slot, stage: Stage::Pending, rule, begun_at });
+        Ok(Some(number))
     }
 
     /// The request in `slot`, which may be a pop, gets this reply.
     pub fn observe_reply(&mut self, slot: Slot, reply: &Reply) {
-        if matches!(reply, Reply::Error(_) | Reply::Nothing | Reply::NullList) {
+        if !reply.may_have_popped() {
             self.abandon(slot);
         }
     }
@@ -190,7 +221,7 @@ impl Pops {
     }
 
     /// The client has sent more input. The rest of a pipeline is not a later request.
-    pub fn observe_input(&mut self, session: &Session) {
+    pub(super) fn observe_input(&mut self, session: &Session) {
         let is_pipelined = self.has_earlier_input || session.has_partial_request();
         self.has_new_input |= !is_pipelined || self.in_transit.len() > PIPELINED_POPS_MAX;
     }
@@ -201,11 +232,11 @@ impl Pops {
 
     /// Whether its pops stay held for as long as the client takes to read their replies.
     pub fn waits_for_reader(&self) -> bool {
-        !self.is_unreachable && self.in_transit.front().is_some_and(|pop| !pop.is_strict)
+        self.has_in_transit() && self.host == HostState::Answering
     }
 
-    /// Whether the socket must be inspected after the driver's turn.
-    pub fn has_input_to_check(&self) -> bool {
+    /// Whether the socket must be inspected before the driver's turn.
+    pub(super) fn has_input_to_check(&self) -> bool {
         self.has_new_input || self.has_earlier_input
     }
 
@@ -217,18 +248,49 @@ impl Pops {
         std::mem::take(&mut self.has_new_input)
     }
 
-    pub(super) fn is_tcp_check_due(&self, now: Instant) -> bool {
-        let is_early = self.all_acknowledged_at.is_some_and(|at| now < at + CHECK_INTERVAL)
-            && self.in_transit.len() <= UNCHECKED_POPS_MAX;
-        let oldest = self.in_transit.get(self.in_transit.partition_point(Pop::is_acknowledged));
-        self.is_closed() || !is_early && oldest.is_some_and(|pop| pop.stage != Stage::Pending)
+    pub(super) fn is_tcp_check_due(&self) -> bool {
+        self.is_closed() || self.oldest_unacknowledged().is_some_and(Pop::has_reply)
+    }
+
+    fn oldest_unacknowledged(&self) -> Option<&Pop> {
+        self.in_transit.get(self.in_transit.partition_point(Pop::is_acknowledged))
+    }
+
+    /// The settler has found that none of these pops was due for a renewal at this time. That does
+    /// not revive an expired pop, which it would not find if the leader had returned it.
+    pub(super) fn observe_fresh(&mut self, at: Instant) {
+        if self.oldest_unacknowledged().is_none_or(|pop| at <= self.expiry_of(pop)) {
+            self.fresh_at = Some(at);
+        }
+    }
+
+    /// Whether the leader may soon return an element whose reply has yet to arrive.
+    pub(super) fn has_expired(&self, now: Instant) -> bool {
+        let pop = self.oldest_unacknowledged();
+        self.socket_error.is_none()
+            && pop.is_some_and(|pop| pop.has_reply() && now > self.expiry_of(pop))
+    }
+
+    fn expiry_of(&self, pop: &Pop) -> Instant {
+        let unless_renewed = pop.begun_at + EXPIRY_AGE;
+        match self.fresh_at {
+            Some(at) => unless_renewed.max(at + (EXPIRY_AGE - RENEWAL_AGE)),
+            None => unless_renewed,
+        }
+    }
+
+    /// Makes sure that no unacknowledged reply arrives any more.
+    pub(super) fn reset_connection(&mut self, socket: &ClientSocket) {
+        // First, so that the error from the reset is not taken for the client's own reset.
+        self.socket_error.get_or_insert(ErrorKind::TimedOut);
+        socket.reset();
     }
 
     /// If this check `follows_request`, the client had not read the unacknowledged bytes when it
     /// sent that request.
     pub(super) fn observe_acknowledgements(
         &mut self,
-        SendQueue { unacknowledged_bytes, is_retransmitting }: SendQueue,
+        SendQueue { unacknowledged_bytes, host }: SendQueue,
         follows_request: bool,
         now: Instant,
     ) {
@@ -236,8 +298,8 @@ impl Pops {
         if follows_request {
             self.followed_bytes = acknowledged_bytes;
         }
-        self.all_acknowledged_at = (unacknowledged_bytes == 0).then_some(now);
-        (self.is_stalled, self.is_unreachable) = (false, is_retransmitting);
+        self.is_stalled = false;
+        self.host = host;
         let first = self.in_transit.partition_point(Pop::is_acknowledged);
         for pop in self.in_transit.range_mut(first..) {
             let Stage::Sent { end, sent_at, acknowledged_at } = &mut pop.stage else { break };
@@ -250,16 +312,22 @@ impl Pops {
     }
 
     /// The driver is done with the connection, so the unsent replies will never be sent.
-    pub(super) fn close(&mut self, is_outage: bool, is_stopping: bool, now: Instant) {
+    pub(super) fn close(&mut self, socket: &ClientSocket, is_outage: bool, is_stopping: bool) {
         // A client that had ended its input before the reply has not closed because of an error.
         // With `false`, a pop is held only to find out whether its client is still there.
         let is_doubtful = self.setting != RedeliverPops::Never && !self.has_left_early;
         let is_outage = is_outage && is_doubtful;
         let is_stopping = is_stopping && is_doubtful && self.setting == RedeliverPops::InDoubt;
-        self.closing = Some(Closing { at: now, is_outage, is_stopping, has_ended: false });
-        let (mut ledger, sent) =
-            (self.ledger.pops.lock(), self.in_transit.partition_point(Pop::is_sent));
-        self.in_transit.drain(sent..).for_each(|pop| ledger.abandon(pop.number));
+        self.closing = Some(Closing { is_outage, is_stopping, has_ended: false });
+        let first_unsent = self.in_transit.partition_point(Pop::is_sent);
+        // The socket may have taken all of such a reply, though not the output behind it.
+        if self.in_transit.get(first_unsent).is_some_and(Pop::has_reply) {
+            self.reset_connection(socket);
+        }
+        let mut ledger = self.ledger.pops.lock();
+        for pop in self.in_transit.drain(first_unsent..) {
+            ledger.abandon(pop.number);
+        }
     }
 
     /// The closed TCP connection no longer exists. `error` is the last that its socket had.
@@ -272,14 +340,15 @@ impl Pops {
     /// followed by a reset instead, each with its number and the time of its reply.
     pub(super) fn settle(
         &mut self,
+        socket: &ClientSocket,
         silent_since: SilentSince,
-        now: Instant,
     ) -> Vec<(u64, Instant)> {
         let mut resets = Vec::new();
-        while let Some(&Pop { number, stage, is_strict, .. }) = self.in_transit.front()
+        while let Some(&Pop { number, stage, rule, .. }) = self.in_transit.front()
             && let Stage::Sent { end, sent_at, acknowledged_at } = stage
         {
-            let will_arrive = silent_since.is_stopping && self.waits_for_reader();
+            let is_strict = rule == Rule::Strict;
+            let will_arrive = silent_since.is_stopping && !is_strict && self.waits_for_reader();
             let silent_since = if is_strict { silent_since.strict } else { silent_since.usual };
             let progress = match acknowledged_at {
                 Some(at) if Some(at) <= silent_since => Progress::AcknowledgedLongAgo,
@@ -287,21 +356,30 @@ impl Pops {
                 None if will_arrive && Some(sent_at) <= silent_since => {
                     Progress::AcknowledgedLongAgo
                 }
+                None if self.host == HostState::Silent => Progress::Retransmitted,
                 None if self.is_stalled => Progress::Stalled,
                 None => Progress::Sent,
             };
             match decide(Evidence {
                 progress,
                 has_later_request: end <= self.followed_bytes,
-                link: self.link(now),
+                link: self.link(),
                 was_closed_in_outage: self
                     .closing
                     .is_some_and(|it| it.is_outage || it.is_stopping && is_strict),
                 is_strict,
             }) {
                 None => break,
-                Some(Verdict::Received) => self.ledger.pops.lock().mark_received(number),
-                Some(Verdict::DeliverAgain) => self.ledger.pops.lock().abandon(number),
+                Some(Verdict::Received) => {
+                    self.ledger.pops.lock().mark_received(number);
+                    self.confirmations.push(number);
+                }
+                Some(Verdict::DeliverAgain) => {
+                    if acknowledged_at.is_none() && self.link() == Link::Open {
+                        self.reset_connection(socket);
+                    }
+                    self.ledger.pops.lock().abandon(number);
+                }
                 Some(Verdict::DeliverAgainAfterReset) => resets.push((number, sent_at)),
             }
             self.in_transit.pop_front();
@@ -310,7 +388,7 @@ impl Pops {
         resets
     }
 
-    fn link(&self, now: Instant) -> Link {
+    fn link(&self) -> Link {
         use ErrorKind::{BrokenPipe, ConnectionReset};
         let Some(closing) = self.closing else { return Link::Open };
         match self.socket_error {
@@ -318,8 +396,6 @@ impl Pops {
             Some(ConnectionReset | BrokenPipe) if !self.has_left_early => Link::Reset,
             Some(_) => Link::Failed,
             None if closing.has_ended => Link::Closed,
-            None if self.waits_for_reader() => Link::Open,
-            None if now > closing.at + Duration::from_millis(HELD_MS_MAX) => Link::Failed,
             None => Link::Open,
         }
     }
@@ -329,17 +405,15 @@ impl Pops {
     }
 
     pub(super) fn has_reply_in_transit(&self) -> bool {
-        self.in_transit.front().is_some_and(|pop| pop.stage != Stage::Pending)
+        self.in_transit.front().is_some_and(Pop::has_reply)
     }
 }
 
-/// Whether it pops from a list or a sorted set. SPOP is never under the strict rule.
-fn pops_in_order(statement: &Statement) -> bool {
-    statement.pops()
-        && matches!(&statement.action, Action::Call(it) if !it.spec().is_in(AclCategory::Set))
-}
-
 impl Pop {
+    fn has_reply(&self) -> bool {
+        self.stage != Stage::Pending
+    }
+
     fn is_sent(&self) -> bool {
         matches!(self.stage, Stage::Sent { .. })
     }

@@ -1,23 +1,29 @@
-//! `redis.redeliver_pops`: a popped element returns to its key unless its client has received it.
-//! With the value `false`, this applies only to the blocking pops of clients that may be gone.
+//! Redelivery: the element of a blocking pop returns to its key unless its client has received it.
+//! [`rule`] says which requests that applies to, for each value of `redis.redeliver_pops`.
 //!
 //! The store holds each popped element until this server confirms or returns it, by the rules in
 //! [`server::redelivery`](crate::server::redelivery).
 //!
 //! | file | contents |
 //! |---|---|
-//! | [`verdict`] | the rule: received, or deliver again |
+//! | [`rule`] | which pops are held |
+//! | [`verdict`] | whether a held pop was received, or is delivered again |
 //! | [`connection`] | follows the reply to each pop, and collects the evidence |
 //! | [`receipts`] | asks the socket what TCP has acknowledged |
+//! | [`confirmations`] | lets a connection's next write make its pops final |
 //! | [`resets`] | with `true`, limits the deliveries to clients that always close with a reset |
 //! | [`removal`] | lets a server confirm its pops before it is removed |
+//! | [`stopping`] | lets servers confirm their pops before they stop |
 //! | [`settler`] | the thread that proposes confirmations and returns |
 
+mod confirmations;
 pub(crate) mod connection;
 pub(crate) mod receipts;
 pub(crate) mod removal;
 mod resets;
+mod rule;
 pub mod settler;
+pub(crate) mod stopping;
 mod verdict;
 
 use std::sync::atomic::AtomicU64;

@@ -1,14 +1,15 @@
 //! Lets a running server confirm its pops before it is removed.
 //!
-//! A removed server can write nothing, so the leader returns all of its held pops. The leader
-//! therefore announces the removal first. The server refuses further pops, and answers once the
-//! earlier ones are settled. Without an answer the removal goes ahead, and is like a failure.
+//! A removed server can write nothing, so its held pops would become overdue and return. The
+//! leader therefore announces the removal first. The server refuses further held pops, and answers
+//! once the earlier ones are settled. Without an answer the removal goes ahead, and is like a
+//! failure.
 
 use std::time::Duration;
 
-use super::settler::has_unsettled_pops;
 use crate::config::limits::INQUIRY_ROUND_MS_MAX;
 use crate::kv::cluster::since;
+use crate::kv::store::HeldPops;
 use crate::node::context::Node;
 use crate::node::notifier::poll_until;
 use crate::node::peers::inquiries::Relayed;
@@ -54,4 +55,11 @@ pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
         true => Ok(Vec::new()),
         false => Err("some of its pops are still unconfirmed".to_owned()),
     }
+}
+
+fn has_unsettled_pops(node: &Node) -> bool {
+    let is_own = |table: &HeldPops| table.iter().any(|(id, _)| id.host == node.redelivery.host);
+    node.redelivery.settler.is_started()
+        && node.has_leader()
+        && node.state_machine.try_lock().is_none_or(|it| it.held_pops().iter().any(is_own))
 }

@@ -9,17 +9,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::connection::SilentSince;
-use super::receipts;
 use super::resets::ResetCounts;
+use super::{receipts, stopping};
 use crate::kv::commands::Settlement;
 use crate::kv::reply::Reply;
 use crate::kv::store::HeldPops;
 use crate::node::clock;
 use crate::node::context::Node;
-use crate::raft::types::Index;
+use crate::raft::types::{Index, ServerId};
+use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answer;
-use crate::server::{Server, Unhealthy};
+use crate::server::redelivery::Decisions;
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
@@ -38,37 +39,67 @@ const STRICT_SILENCE_WHILE_LEAVING: Duration = Duration::from_millis(500);
 /// How long a backup waits for held pops. One that takes longer has not reached its client.
 const BACKUP_WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// Pops grow older during an outage too. Afterwards their own servers get this long to settle them.
+const GRACE_AFTER_OUTAGE: Duration = Duration::from_secs(2);
+
 pub fn run(node: &Node) {
-    let (mut settler, mut pause) = (Settler::default(), INTERVAL);
+    let mut settler = Settler::default();
+    let mut pause = INTERVAL;
     loop {
         thread::sleep(pause);
-        let (held, settlements) = settler.check(node);
+        let (held, settlements) = settler.check(node, &node.links.with_closed_ports());
         let count: usize = held.into_iter().map(|it| it.request_count()).sum();
         pause = match settlements.is_empty() {
             true => INTERVAL_PER_POP.mul_f64(count as f64).clamp(INTERVAL, INTERVAL_MAX),
             false => INTERVAL,
         };
-        if node.has_leader() {
-            settlements.into_iter().for_each(|settlement| propose(node, settlement));
+        if !node.has_leader() {
+            continue;
+        }
+        for settlement in settlements {
+            let is_barrier = matches!(settlement, Settlement::Barrier(_));
+            let answer = node.write_as_server(&settlement.into_proposal());
+            if is_barrier && answer.is_done() {
+                settler.observe_barrier();
+                pause = Duration::ZERO;
+            }
+            count_returns(node, answer);
         }
     }
 }
 
+/// After a settlement has failed, the next check proposes it again.
 #[derive(Default)]
 pub struct Settler {
     /// Since when the server has been executing writes.
     serving_since: Option<Instant>,
     reset_counts: ResetCounts,
+    /// A [`Settlement::Barrier`] has been applied since the last check.
+    has_passed_barrier: bool,
+    /// `None` if this server lagged at the last check, so that it may have missed some pops.
+    last_check: Option<LastCheck>,
+}
+
+struct LastCheck {
+    at: Instant,
+    clients_with_old_pops: BTreeSet<ClientId>,
 }
 
 impl Settler {
-    /// Returns the held pops, and what to propose for them.
-    pub fn check(&mut self, node: &Node) -> (Vec<HeldPops>, Vec<Settlement>) {
+    /// Returns the held pops, and what to propose for them. Nothing listens on the ports of the
+    /// `refusing` servers.
+    pub fn check(
+        &mut self,
+        node: &Node,
+        refusing: &[ServerId],
+    ) -> (Vec<HeldPops>, Vec<Settlement>) {
+        let now = clock::now();
         let redelivery = &node.redelivery;
-        let (has_leader, is_outage) =
-            node.server.read(|it| (it.raft().leader().is_some(), it.lacks_leader_for_long()));
-        self.serving_since = (!is_outage).then(|| self.serving_since.unwrap_or_else(clock::now));
-        let reachable_clients = check_clients(node, self.serving_since.filter(|_| has_leader));
+        let (has_leader, is_outage, keeps_pace) = node.server.read(|server| {
+            (server.raft().leader().is_some(), server.lacks_leader_for_long(), server.keeps_pace())
+        });
+        self.serving_since = (!is_outage).then(|| self.serving_since.unwrap_or(now));
+        let reachable_clients = self.check_clients(node, has_leader, now);
 
         let resets = std::mem::take(&mut *redelivery.resets.lock());
         let machine = node.state_machine.lock();
@@ -83,20 +114,47 @@ impl Settler {
         let elements = held.iter().flat_map(HeldPops::iter).map(|(_, pop)| pop.element_count());
         redelivery.held_elements.store(elements.sum::<usize>() as u64, Relaxed);
 
-        let mut context = node.server.read(Server::settlement_context);
+        let mut context = node.server.read(|server| server.settlement_context(refusing));
         context.reachable_clients = reachable_clients;
-        let settlements = redelivery.ledger.pops.lock().settle(&held, &context);
+        context.returns_overdue_pops &=
+            self.serving_since.is_some_and(|since| now - since >= GRACE_AFTER_OUTAGE);
+        let Decisions { mut settlements, clients_with_old_pops } =
+            redelivery.ledger.pops.lock().settle(&held, &context);
+        self.last_check = keeps_pace.then_some(LastCheck { at: now, clients_with_old_pops });
+
+        // A list gets its order back only if its latest pops return first. While this server
+        // replays its log, or has pops in flight, `held` lacks the latest ones.
+        if !std::mem::take(&mut self.has_passed_barrier)
+            && let Some(settlement @ Settlement::Return(_)) = settlements.last_mut()
+        {
+            *settlement = Settlement::Barrier(redelivery.host);
+        }
         (held, settlements)
     }
-}
 
-/// Whether a stop or a removal should wait, because a pop of this server's clients would otherwise
-/// be delivered again.
-pub fn has_unsettled_pops(node: &Node) -> bool {
-    let is_own = |table: &HeldPops| table.iter().any(|(id, _)| id.host == node.redelivery.host);
-    node.redelivery.settler.is_started()
-        && node.has_leader()
-        && node.state_machine.try_lock().is_none_or(|it| it.held_pops().iter().any(is_own))
+    /// The barrier that the last check has returned is applied.
+    pub fn observe_barrier(&mut self) {
+        self.has_passed_barrier = true;
+    }
+
+    /// Returns the clients whose pops must stay held.
+    fn check_clients(&self, node: &Node, has_leader: bool, now: Instant) -> BTreeSet<ClientId> {
+        let silent_since = silent_since(node, self.serving_since.filter(|_| has_leader), now);
+        let mut reachable_clients = BTreeSet::new();
+        let ids = node.redelivery.ledger.pops.lock().clients();
+        for client in ids.into_iter().filter_map(|id| node.clients.get(id)) {
+            if let Some(check) = &self.last_check
+                && !check.clients_with_old_pops.contains(&client.id)
+            {
+                client.with_connection(|it| it.with_pops(|pops, _| pops.observe_fresh(check.at)));
+            }
+            receipts::check(node, &client, silent_since, now);
+            if client.with_connection(|it| it.with_pops(|pops, _| pops.waits_for_reader())) {
+                reachable_clients.insert(client.id);
+            }
+        }
+        reachable_clients
+    }
 }
 
 /// Waits until the pops up to `index` are settled. A backup that reaches the returned index has no
@@ -119,26 +177,20 @@ pub fn wait_until_settled(node: &Node, index: Index) -> Index {
 }
 
 /// Silence counts only while writes are executed. Otherwise the client may be waiting, on another
-/// connection, for a write that is going to fail. Returns the clients whose pops must stay held.
-fn check_clients(node: &Node, serving_since: Option<Instant>) -> BTreeSet<ClientId> {
-    let (now, is_stopping) = (clock::now(), node.health() == Err(Unhealthy::Stopping));
+/// connection, for a write that is going to fail.
+fn silent_since(node: &Node, serving_since: Option<Instant>, now: Instant) -> SilentSince {
     let since = |silence| serving_since.filter(|it| now - *it >= silence).map(|_| now - silence);
-    let is_leaving = is_stopping || node.server.read(|it| it.gateway().expects_removal());
-    let strict = since(if is_leaving { STRICT_SILENCE_WHILE_LEAVING } else { STRICT_SILENCE });
-    let silent_since = SilentSince { usual: since(SILENCE), strict, is_stopping };
-    let mut clients = node.redelivery.ledger.pops.lock().clients();
-    clients.retain(|id| {
-        node.clients.get(*id).is_some_and(|client| {
-            receipts::check(node, &client, silent_since, now);
-            client.with_connection(|it| it.waits_for_reader())
-        })
-    });
-    clients
+    let is_leaving =
+        stopping::is_leaving(node) || node.server.read(|it| it.gateway().expects_removal());
+    SilentSince {
+        usual: since(SILENCE),
+        strict: since(if is_leaving { STRICT_SILENCE_WHILE_LEAVING } else { STRICT_SILENCE }),
+        is_stopping: node.health() == Err(Unhealthy::Stopping),
+    }
 }
 
-/// After a failure, the next check proposes the settlement again.
-fn propose(node: &Node, settlement: Settlement) {
-    let answer = node.write_as_server(&settlement.into_proposal());
+/// Counts and logs what a [`Settlement::Return`] has done.
+fn count_returns(node: &Node, answer: Answer) {
     let Answer::Done(Reply::List(counts)) = answer else { return };
     let [Reply::Integer(returned), Reply::Integer(dropped)] = counts[..] else { return };
     node.redelivery.returned_elements.fetch_add(returned.unsigned_abs(), Relaxed);

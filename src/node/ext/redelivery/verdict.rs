@@ -26,6 +26,8 @@ pub(super) enum Progress {
     Sent,
     /// Its acknowledgement is overdue.
     Stalled,
+    /// The client's host has not answered, so TCP has tried again.
+    Retransmitted,
     Acknowledged,
     /// It was acknowledged a while ago, and the server has been executing writes since.
     AcknowledgedLongAgo,
@@ -59,7 +61,7 @@ pub(super) fn decide(evidence: Evidence) -> Option<Verdict> {
         Progress::Acknowledged | Progress::AcknowledgedLongAgo => true,
         // TCP cannot be asked about a connection that ends right behind the request.
         Progress::Sent => link != Link::Open,
-        Progress::Stalled => false,
+        Progress::Stalled | Progress::Retransmitted => false,
     };
     match link {
         _ if has_later_request && is_request_a_receipt => Some(Verdict::Received),
@@ -67,20 +69,22 @@ pub(super) fn decide(evidence: Evidence) -> Option<Verdict> {
         _ if was_closed_in_outage => Some(Verdict::DeliverAgain),
         Link::Open => (progress == Progress::AcknowledgedLongAgo).then_some(Verdict::Received),
         Link::Closed => Some(Verdict::Received),
+        // A host that is back after an outage answers with a reset if the client has given up.
+        Link::Reset if progress == Progress::Retransmitted => Some(Verdict::DeliverAgain),
         Link::Reset if is_strict => Some(Verdict::DeliverAgainAfterReset),
         Link::Failed if is_strict => Some(Verdict::DeliverAgain),
         // Even a reader that was stalled at the last check may have read everything since.
         Link::Reset => Some(Verdict::Received),
         Link::Failed => Some(match progress {
             Progress::Acknowledged | Progress::AcknowledgedLongAgo => Verdict::Received,
-            Progress::Sent | Progress::Stalled => Verdict::DeliverAgain,
+            Progress::Sent | Progress::Stalled | Progress::Retransmitted => Verdict::DeliverAgain,
         }),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Progress::{Acknowledged, AcknowledgedLongAgo, Sent, Stalled};
+    use super::Progress::{Acknowledged, AcknowledgedLongAgo, Retransmitted, Sent, Stalled};
     use super::Verdict::{DeliverAgain, DeliverAgainAfterReset, Received};
     use super::*;
 
@@ -114,6 +118,14 @@ mod tests {
             let verdict = |link| decide(without_request(progress, link));
             assert_eq!(verdict(Link::Reset), Some(DeliverAgainAfterReset));
             assert_eq!(verdict(Link::Failed), Some(DeliverAgain));
+        }
+    }
+
+    #[test]
+    fn a_reset_that_follows_retransmissions_is_no_receipt_and_is_not_counted() {
+        for is_strict in [false, true] {
+            let evidence = Evidence { is_strict, ..with_request(Retransmitted, Link::Reset) };
+            assert_eq!(decide(evidence), Some(DeliverAgain));
         }
     }
 

@@ -157,7 +157,12 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
         if stall.is_some_and(|it| it.duration >= timeout && budget.load().lends_to(it)) {
             client.with_connection(|it| it.account().revoke_overdraft());
         }
-        stalled.extend(stall.filter(|it| !it.duration.is_zero()).map(|it| (client, it)));
+        // A request that is refused for lack of memory can be repeated, but a pop cannot.
+        if let Some(stall) = stall.filter(|it| !it.duration.is_zero())
+            && !client.with_connection(|it| it.would_lose_elements())
+        {
+            stalled.push((client, stall));
+        }
     }
     let evictable = stalled.iter().filter(|(_, stall)| stall.duration >= STALL_TIMEOUT);
     let stalled_bytes = evictable.map(|(_, it)| it.slow_bytes.min(it.bytes - it.repeated_bytes));
@@ -177,11 +182,15 @@ fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
 }
 
 /// Evicts the connection with the most unsent replies, even if its client is reading them, because
-/// the server is running out of memory. Returns whether there was one.
+/// the server is running out of memory. Those with popped elements go last. Returns whether there
+/// was one.
 pub fn evict_largest_unread(node: &Node) -> bool {
-    let size = |client: &Client| client.with_connection(|it| it.account().unread_bytes());
-    let sizes = node.clients.all().into_iter().map(|client| (size(&client), client));
-    let Some((bytes @ 1.., client)) = sizes.max_by_key(|(bytes, _)| *bytes) else { return false };
+    let rank = |client: &Client| {
+        client.with_connection(|it| (!it.would_lose_elements(), it.account().unread_bytes()))
+    };
+    let ranked = node.clients.all().into_iter().map(|client| (rank(&client), client));
+    let unread = ranked.filter(|((_, bytes), _)| *bytes > 0);
+    let Some(((_, bytes), client)) = unread.max_by_key(|(rank, _)| *rank) else { return false };
     evict(node, &client, bytes, "reads its replies too slowly", clock::now());
     true
 }

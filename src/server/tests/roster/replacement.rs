@@ -3,7 +3,7 @@
 use crate::kv::roster::State;
 use crate::raft::types::ServerId;
 use crate::server::gateway::Level;
-use crate::server::{AdmissionError, AdmissionStep};
+use crate::server::{AdmissionError, AdmissionStep, Contact};
 
 use super::{Cluster, SILENCE_TICKS, add, cluster_of, join, replace};
 
@@ -259,5 +259,5 @@ fn a_new_leader_takes_a_server_without_a_vote_for_running_before_it_is_a_peer() 
     cluster.transfer(2);
     let leader = cluster.leader();
     assert!(leader.raft().peers().all(|peer| peer != ServerId(1003)));
-    assert_eq!(leader.settlement_context().live_servers, Some([1, 2, 1003].into()));
+    assert_eq!(leader.contact(ServerId(1003)), Some(Contact::Uncertain));
 }

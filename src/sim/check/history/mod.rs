@@ -1,4 +1,4 @@
-//! Checks the clients' history at the end of a run, in seven independent ways.
+//! Checks the clients' history at the end of a run, in eight independent ways.
 //!
 //! 1. Outcomes (this file): a refused write is not in the log, an acknowledged one is, and the
 //!    writes of one connection are in the order in which they were sent.
@@ -9,8 +9,10 @@
 //! 5. `lateness`: no read lags behind the true time.
 //! 6. `states`: in runs with typed statements, every server ends with the model's keys.
 //! 7. `waits`: blocking pops lose no element, miss none, and make no needless attempt.
+//! 8. `finality`: a transaction is executed whole, and nothing but a blocking pop can be undone.
 
 mod evicted;
+mod finality;
 mod lateness;
 mod linearizable;
 mod model;

@@ -200,10 +200,8 @@ impl Replay {
         if !is_new || is_revoked || encoding::is_user_change(bytes) {
             return;
         }
-        if let Ok(EntryBody::Annotated(_, annotated)) = encoding::decode(bytes)
-            && let Some(hold) = &annotated.annotations.hold
-        {
-            self.model.begin_hold(request, hold);
+        if let Ok(EntryBody::Annotated(_, annotated)) = encoding::decode(bytes) {
+            self.model.begin_annotated(request, &annotated.annotations);
         }
         let write = encoding::decode_untagged(bytes).expect("the servers decoded it");
         let outcome = match write.statements().iter().any(|it| is_outside_model(it.database)) {

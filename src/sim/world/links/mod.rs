@@ -85,6 +85,8 @@ pub(super) struct Link {
     start_slots: BTreeMap<Slot, u64>,
     /// The requests for which the client has not shown that it has their replies.
     pub(super) unproven: Vec<Origin>,
+    /// A consumer's last request whose reply had elements.
+    pub(super) last_taken: Option<Origin>,
     cache: Option<Cache>,
 }
 
@@ -173,6 +175,15 @@ impl Link {
         self.has_left() || self.socket.lock().is_shut_down
     }
 
+    /// The consumer's request whose reply is in the socket, and so may yet arrive.
+    pub(super) fn reply_in_socket(&self) -> Option<Origin> {
+        let is_consumer = matches!(self.role, Role::Consumer(_));
+        let next =
+            self.awaited.front().filter(|_| is_consumer && self.socket.lock().is_sending())?;
+        let has_elements = matches!(&next.answer, Some(Answer::Done(it)) if it.may_have_popped());
+        self.origin_of(&next.purpose).filter(|_| has_elements)
+    }
+
     /// Adds a request to the bytes that the next call to [`World::flush_link`] sends.
     pub(super) fn send(&mut self, line: &str, purpose: Purpose) {
         let mut bytes = Vec::new();
@@ -253,6 +264,7 @@ impl World {
             in_gateway: BTreeMap::new(),
             start_slots: BTreeMap::new(),
             unproven: Vec::new(),
+            last_taken: None,
             cache: None,
         };
         if has_pushes || link.is_inline {

@@ -211,6 +211,10 @@ impl World {
                 link.cache_result(&self.clients.history[op_id].asked, &outcome);
                 self.finish_operation(host, op_id, outcome);
             }
+            Purpose::Wait(..) if matches!(&outcome, Outcome::Done(it) if it.may_have_popped()) => {
+                let earlier = std::mem::replace(&mut link.last_taken, origin);
+                return self.check_pop_is_final(number, earlier);
+            }
             Purpose::Lock(call) => return self.finish_lock_call(&call, bytes),
             Purpose::Login if !is_success => return self.leave_link(number, Leaving::Closes),
             Purpose::UserRead(key, since) if is_success => {

@@ -44,6 +44,8 @@ pub(super) struct Tcp {
     /// The server has shut down its output, and its input.
     pub(super) is_shut_down: bool,
     is_input_shut_down: bool,
+    /// The server has reset the connection.
+    is_output_discarded: bool,
     /// The last write has filled the socket.
     is_full: bool,
 }
@@ -69,6 +71,11 @@ impl Tcp {
     /// Whether both ends have read everything, and neither has left.
     pub(super) fn is_idle(&self) -> bool {
         self.leaving.is_none() && !self.is_moving() && self.input.is_empty()
+    }
+
+    /// Whether the server's system still tries to deliver some output.
+    pub(super) fn is_sending(&self) -> bool {
+        !self.is_reset && !self.output.is_empty()
     }
 
     /// Whether the client has read all of the output, and its end.
@@ -150,9 +157,16 @@ impl SimulatedSocket for Socket {
         tcp.is_input_shut_down |= how == Shutdown::Both;
     }
 
+    fn discard_output(&self) {
+        let mut tcp = self.lock();
+        tcp.output.clear();
+        tcp.is_output_discarded = true;
+    }
+
     fn unacknowledged_bytes(&self) -> Option<u64> {
         let tcp = self.lock();
-        let has_ended = tcp.is_reset || tcp.has_input_ended && tcp.has_output_ended();
+        let is_closed = tcp.has_input_ended && tcp.has_output_ended();
+        let has_ended = tcp.is_reset || tcp.is_output_discarded || is_closed;
         (!has_ended).then_some(tcp.output.len() as u64)
     }
 }

@@ -89,6 +89,10 @@ impl SimulatedSocket for Mutex<BulkClient> {
         self.lock().is_closed = true;
     }
 
+    fn discard_output(&self) {
+        unreachable!("only a connection with a held pop is reset");
+    }
+
     fn unacknowledged_bytes(&self) -> Option<u64> {
         Some(self.lock().unread_bytes as u64)
     }

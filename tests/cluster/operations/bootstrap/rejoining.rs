@@ -29,8 +29,8 @@ fn a_place_is_wiped_twice_and_then_two_of_five_at_once() {
 fn a_frozen_server_does_not_hold_up_a_replacement() {
     let (cluster, mut keys) = (Cluster::start(5), Vec::new());
     write_and_check(&cluster, 5, &mut keys);
-    wait_for("cluster version 9", TIMEOUT, || {
-        cluster.client(1).retry("STATUS").contains("cluster_version: 9").then_some(())
+    wait_for("cluster version 10", TIMEOUT, || {
+        cluster.client(1).retry("STATUS").contains("cluster_version: 10").then_some(())
     });
     cluster.pause(5);
     wipe(&cluster, 2);

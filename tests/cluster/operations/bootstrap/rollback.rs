@@ -16,8 +16,8 @@ fn copy_path(cluster: &Cluster, place: usize) -> PathBuf {
 fn copy_and_write(cluster: &Cluster, places: &[usize]) -> Vec<String> {
     let mut keys = Vec::new();
     write_and_check(cluster, 3, &mut keys);
-    wait_for("cluster version 9", TIMEOUT, || {
-        let has_it = |place| cluster.client(place).retry("STATUS").contains("cluster_version: 9");
+    wait_for("cluster version 10", TIMEOUT, || {
+        let has_it = |place| cluster.client(place).retry("STATUS").contains("cluster_version: 10");
         (1..=3).all(has_it).then_some(())
     });
     for &place in places {

@@ -10,7 +10,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::cluster::since;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
-use crate::kv::request::{PopHold, RequestId};
+use crate::kv::request::{Annotations, RequestId};
 use crate::kv::store::{Host, PopId};
 
 /// Removing a member does not reach a request that holds more elements than this in its database.
@@ -34,15 +34,15 @@ impl Held {
 
 impl ReferenceModel {
     /// Call it before the last entry is executed.
-    pub(in crate::sim::check::history) fn begin_hold(
+    pub(in crate::sim::check::history) fn begin_annotated(
         &mut self,
         request: RequestId,
-        hold: &PopHold,
+        annotations: &Annotations,
     ) {
         let host = Host { server: request.server, incarnation: request.incarnation };
         let id = |number: &u64| PopId { host, number: *number };
-        self.confirm(&hold.confirmed.iter().map(id).collect::<Vec<_>>());
-        self.pop_id = Some(id(&hold.number));
+        self.confirm(&annotations.confirmed.iter().map(id).collect::<Vec<_>>());
+        self.pop_id = annotations.hold.as_ref().map(id);
     }
 
     /// LPOP or the like. Its elements are held if the entry says so.

@@ -1,0 +1,108 @@
+//! A planned stop neither loses nor repeats the job of a blocking pop.
+
+use std::io;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread;
+use std::time::Duration;
+
+use rustix::process::Signal;
+
+use super::redelivery::open;
+use super::redelivery_by_default::{start_with_metrics, wait_until_no_pop_is_held};
+use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
+
+const JOBS: usize = 20_000;
+
+fn start_with_jobs() -> Cluster {
+    let cluster = start_with_metrics(3);
+    let push = format!("RPUSH jobs{}", " job".repeat(JOBS));
+    assert_eq!(open(&cluster, 1).integer(&push), JOBS as i64);
+    cluster
+}
+
+fn connect(cluster: &Cluster, id: usize) -> Connection {
+    Connection::try_open(&cluster.address(id), Protocol::Resp, REPLY_TIMEOUT).expect("it listens")
+}
+
+fn request(connection: &mut Connection, line: &str) -> io::Result<Vec<String>> {
+    connection.try_send(&Protocol::Resp.encode(line))?;
+    connection.try_reply()
+}
+
+/// Whether the worker has got a job.
+fn pop(worker: &mut Connection) -> bool {
+    request(worker, "BRPOP jobs 0").is_ok_and(|reply| !reply[0].starts_with('-'))
+}
+
+fn wait_for_more(received: &AtomicUsize) {
+    let enough = received.load(Relaxed) + 50;
+    wait_for("some jobs", REPLY_TIMEOUT, || (received.load(Relaxed) > enough).then_some(()));
+}
+
+/// Celery works like this, and drops a job that it cannot record.
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_worker_can_record_its_last_job_over_another_connection() {
+    let cluster = &start_with_jobs();
+    let received = &AtomicUsize::new(0);
+    let work = |mut popping: Connection, mut recording: Connection| {
+        while pop(&mut popping) {
+            received.fetch_add(1, Relaxed);
+            thread::sleep(Duration::from_millis(10));
+            let reply = request(&mut recording, "RPUSH recorded job").expect("it is still open");
+            assert!(reply[0].starts_with(':'), "{reply:?}");
+        }
+    };
+    for stopping in [cluster.follower(), cluster.leader()] {
+        thread::scope(|scope| {
+            for _ in 0..8 {
+                let (popping, recording) = (connect(cluster, stopping), connect(cluster, stopping));
+                scope.spawn(move || work(popping, recording));
+            }
+            wait_for_more(received);
+            cluster.signal(stopping, Signal::TERM);
+        });
+        assert!(cluster.wait_exit(stopping, REPLY_TIMEOUT).success());
+        cluster.serve(stopping);
+        cluster.wait_until_settled();
+    }
+    wait_until_no_pop_is_held(cluster, cluster.leader());
+    let lengths = ["LLEN recorded", "LLEN jobs"].map(|it| open(cluster, 1).integer(it) as usize);
+    assert_eq!(lengths, [received.load(Relaxed), JOBS - received.load(Relaxed)]);
+}
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn stopping_all_servers_together_or_in_turn_repeats_no_job() {
+    let cluster = &start_with_jobs();
+    let received = &AtomicUsize::new(0);
+    let work = |mut worker: Connection| {
+        while pop(&mut worker) {
+            received.fetch_add(1, Relaxed);
+            thread::sleep(Duration::from_millis(30));
+        }
+    };
+    for is_in_turn in [false, false, true] {
+        thread::scope(|scope| {
+            for worker in [1, 2, 3].repeat(4).into_iter().map(|id| connect(cluster, id)) {
+                scope.spawn(move || work(worker));
+            }
+            wait_for_more(received);
+            for id in 1..=3 {
+                cluster.signal(id, Signal::TERM);
+                if is_in_turn {
+                    assert!(cluster.wait_exit(id, REPLY_TIMEOUT).success());
+                }
+            }
+        });
+        for id in (1..=3).filter(|_| !is_in_turn) {
+            assert!(cluster.wait_exit(id, REPLY_TIMEOUT).success());
+        }
+        (1..=3).for_each(|id| cluster.serve(id));
+        cluster.wait_until_settled();
+        wait_until_no_pop_is_held(cluster, cluster.leader());
+        let left = open(cluster, 1).integer("LLEN jobs") as usize;
+        assert_eq!(received.load(Relaxed) + left, JOBS, "in turn: {is_in_turn}");
+    }
+}
