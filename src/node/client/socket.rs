@@ -153,6 +153,14 @@ impl ClientSocket {
         }
     }
 
+    /// Whether the system holds input, apart from its end.
+    pub fn has_unread_bytes(&self) -> bool {
+        match &self.stream {
+            Stream::Tcp(tcp) => rustix::io::ioctl_fionread(tcp) != Ok(0),
+            Stream::Simulated(socket) => socket.has_input(),
+        }
+    }
+
     /// Whether the client has stopped sending, or the socket has failed.
     pub fn is_read_closed(&self) -> bool {
         match &self.stream {

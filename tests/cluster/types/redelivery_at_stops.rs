@@ -1,5 +1,6 @@
 //! A planned stop neither loses nor repeats the job of a blocking pop.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -105,4 +106,48 @@ fn stopping_all_servers_together_or_in_turn_repeats_no_job() {
         let left = open(cluster, 1).integer("LLEN jobs") as usize;
         assert_eq!(received.load(Relaxed) + left, JOBS, "in turn: {is_in_turn}");
     }
+}
+
+/// The server has read only the start of this pipeline when it stops. A socket that is closed with
+/// unread input discards the replies that it has not sent yet.
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_slow_reader_of_a_long_pipeline_loses_no_job() {
+    const LARGE_JOBS: usize = 2000;
+    let cluster = Cluster::start(3);
+    let stopping = cluster.follower();
+    let mut operator = connect(&cluster, cluster.leader());
+    for number in 0..LARGE_JOBS {
+        let job = format!("{number:05}{}", "x".repeat(10_000));
+        assert_eq!(operator.integer(&format!("RPUSH jobs {job}")), number as i64 + 1);
+    }
+    let mut worker = connect(&cluster, stopping);
+    worker.try_send(&Protocol::Resp.encode("BLPOP jobs 1").repeat(LARGE_JOBS)).expect("it is open");
+    let mut jobs = BTreeSet::new();
+    let mut read_job = || {
+        if let [_, _, job] = &worker.try_reply().ok()?[..] {
+            jobs.insert(job[..6].to_owned());
+        }
+        Some(())
+    };
+    // The replies that are read make room, so that the server is at a pop when it stops.
+    for read in 0..400 {
+        if read == 100 {
+            cluster.signal(stopping, Signal::TERM);
+        }
+        if read_job().is_none() {
+            break;
+        }
+        thread::sleep(Duration::from_millis(20));
+    }
+    assert!(cluster.wait_exit(stopping, REPLY_TIMEOUT).success());
+    while read_job().is_some() {}
+
+    let mut operator = connect(&cluster, cluster.leader());
+    wait_for("each job is read or queued", REPLY_TIMEOUT, || {
+        let queued = request(&mut operator, "LRANGE jobs 0 -1").expect("it is open");
+        let mut all = jobs.clone();
+        all.extend(queued[1..].iter().map(|job| job[..6].to_owned()));
+        (all.len() == LARGE_JOBS).then_some(())
+    });
 }

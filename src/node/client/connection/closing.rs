@@ -104,9 +104,10 @@ impl Connection {
                 }
                 false
             }
+            // The rest of a pipeline may be unread. Closing would then discard the earlier replies.
             Close::WaitDismissed(error) => {
                 self.end_wait_with(error);
-                self.session.has_partial_request()
+                true
             }
             // Linger only if the driver waits or an answer will wake it. Otherwise it may be
             // blocked in a read, and could not end the lingering.

@@ -81,7 +81,8 @@ pub struct Pop {
 pub struct SilentSince {
     pub(super) usual: Option<Instant>,
     pub(super) strict: Option<Instant>,
-    /// The system goes on sending after the process has ended, so a slow reader gets its replies.
+    /// The system goes on sending after the process has ended, so a slow reader gets its replies,
+    /// unless the socket has unread input.
     pub(super) is_stopping: bool,
 }
 
@@ -348,7 +349,10 @@ impl Pops {
             && let Stage::Sent { end, sent_at, acknowledged_at } = stage
         {
             let is_strict = rule == Rule::Strict;
-            let will_arrive = silent_since.is_stopping && !is_strict && self.waits_for_reader();
+            let will_arrive = silent_since.is_stopping
+                && !is_strict
+                && self.waits_for_reader()
+                && !socket.has_unread_bytes();
             let silent_since = if is_strict { silent_since.strict } else { silent_since.usual };
             let progress = match acknowledged_at {
                 Some(at) if Some(at) <= silent_since => Progress::AcknowledgedLongAgo,
