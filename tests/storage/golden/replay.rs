@@ -222,6 +222,10 @@ fn a_log_of_each_cluster_version_keeps_its_results_and_its_snapshot() {
         "v9",
         "v9_functions",
         "v10",
+        "v6_rules",
+        "v7_rules",
+        "v8_rules",
+        "v9_rules",
     ];
     assert!(names.contains(&&*format!("v{}", ClusterVersion::LATEST)), "add a log for it");
     for name in names {
