@@ -7,6 +7,7 @@
 mod coverage;
 mod files;
 mod handshake;
+mod large;
 mod replay;
 mod values;
 mod writes;
