@@ -1,6 +1,7 @@
-//! A rule that depends on the cluster version has a name, in `kv/cluster/since.rs`.
+//! A rule that depends on the cluster version has a name, in `kv/cluster/since.rs`. If it
+//! decides the result of an entry, a golden test pins the old result.
 
-use crate::source::{assert_none, shipped_code};
+use crate::source::{assert_none, files, shipped_code};
 
 /// The table of rules, the definition of the versions, and the codecs.
 const EXEMPT: [&str; 5] = [
@@ -13,6 +14,16 @@ const EXEMPT: [&str; 5] = [
 
 /// The starts of lines that decide nothing at run time: an assertion of the build.
 const EXEMPT_LINES: [&str; 1] = ["const _: () = assert!("];
+
+/// The rules that `src/kv` uses, but that cannot change the result of an entry.
+const WITHOUT_EFFECT_ON_REPLAY: [(&str, &str); 6] = [
+    ("CALLS", "an entry parses commands only in a script, and scripts are as new as calls"),
+    ("CONFIRMING_WRITES", "it only decides when an entry may be proposed"),
+    ("DATABASES", "the other databases are empty at version 1"),
+    ("LARGE_ENTRIES", "it only decides when an entry may be proposed"),
+    ("REDELIVERY", "it only rejects a snapshot that no server writes"),
+    ("SCRIPTS", "version 1 refuses a script as it refuses every newer proposal"),
+];
 
 /// Whether the line tests for a version by its number. Passing a version to a function such as
 /// `log_has_version` is a test too. Version 1 and the latest may be used as values: for the start
@@ -47,6 +58,33 @@ fn no_code_tests_a_cluster_version_by_its_number() {
             if is_bare(line) && !EXEMPT_LINES.iter().any(|it| line.starts_with(it)) {
                 let file = file.display();
                 violations.push(format!("{file}:{number}: name the rule in kv/cluster/since.rs"));
+            }
+        }
+    }
+    assert_none(&violations);
+}
+
+/// The names that follow `since::`.
+fn rules_in(text: &str) -> impl Iterator<Item = &str> {
+    let is_separator = |it: char| !it.is_ascii_alphanumeric() && it != '_';
+    text.split("since::").skip(1).filter_map(move |rest| rest.split(is_separator).next())
+}
+
+/// The simulator does not run the oldest versions, so only the golden tests guard their rules.
+#[test]
+fn every_rule_of_the_state_machine_is_named_by_a_golden_test() {
+    let golden = [files("tests/data/golden", ".txt"), files("tests/storage/golden", ".rs")];
+    let pinned: Vec<&str> = golden.iter().flatten().flat_map(|(_, text)| rules_in(text)).collect();
+    let mut violations = Vec::new();
+    for (file, code) in shipped_code("src/kv") {
+        for rule in rules_in(&code) {
+            let is_exempt = WITHOUT_EFFECT_ON_REPLAY.iter().any(|(name, _)| *name == rule);
+            if !is_exempt && !pinned.contains(&rule) {
+                violations.push(format!(
+                    "{}: pin the result before since::{rule} in a golden log, and name the rule \
+                     in a comment there",
+                    file.display()
+                ));
             }
         }
     }
