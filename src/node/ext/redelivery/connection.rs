@@ -19,7 +19,6 @@ use crate::config::RedeliverPops;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Proposal, Statement};
-use crate::node::client::ClientSocket;
 use crate::node::client::connection::View;
 use crate::node::client::reply_queue::ReplyQueue;
 use crate::protocol::{Protocol, Session};
@@ -81,8 +80,7 @@ pub struct Pop {
 pub struct SilentSince {
     pub(super) usual: Option<Instant>,
     pub(super) strict: Option<Instant>,
-    /// The system goes on sending after the process has ended, so a slow reader gets its replies,
-    /// unless the socket has unread input.
+    /// The system goes on sending after the process has ended, so a slow reader gets its replies.
     pub(super) is_stopping: bool,
 }
 
@@ -280,11 +278,11 @@ impl Pops {
         }
     }
 
-    /// Makes sure that no unacknowledged reply arrives any more.
-    pub(super) fn reset_connection(&mut self, socket: &ClientSocket) {
+    /// Makes sure that no unacknowledged reply arrives any more. `reset` resets the socket.
+    pub(super) fn reset_connection(&mut self, reset: impl Fn()) {
         // First, so that the error from the reset is not taken for the client's own reset.
         self.socket_error.get_or_insert(ErrorKind::TimedOut);
-        socket.reset();
+        reset();
     }
 
     /// If this check `follows_request`, the client had not read the unacknowledged bytes when it
@@ -313,7 +311,7 @@ impl Pops {
     }
 
     /// The driver is done with the connection, so the unsent replies will never be sent.
-    pub(super) fn close(&mut self, socket: &ClientSocket, is_outage: bool, is_stopping: bool) {
+    pub(super) fn close(&mut self, reset: impl Fn(), is_outage: bool, is_stopping: bool) {
         // A client that had ended its input before the reply has not closed because of an error.
         // With `false`, a pop is held only to find out whether its client is still there.
         let is_doubtful = self.setting != RedeliverPops::Never && !self.has_left_early;
@@ -323,7 +321,7 @@ impl Pops {
         let first_unsent = self.in_transit.partition_point(Pop::is_sent);
         // The socket may have taken all of such a reply, though not the output behind it.
         if self.in_transit.get(first_unsent).is_some_and(Pop::has_reply) {
-            self.reset_connection(socket);
+            self.reset_connection(&reset);
         }
         let mut ledger = self.ledger.pops.lock();
         for pop in self.in_transit.drain(first_unsent..) {
@@ -341,7 +339,7 @@ impl Pops {
     /// followed by a reset instead, each with its number and the time of its reply.
     pub(super) fn settle(
         &mut self,
-        socket: &ClientSocket,
+        reset: impl Fn(),
         silent_since: SilentSince,
     ) -> Vec<(u64, Instant)> {
         let mut resets = Vec::new();
@@ -349,10 +347,7 @@ impl Pops {
             && let Stage::Sent { end, sent_at, acknowledged_at } = stage
         {
             let is_strict = rule == Rule::Strict;
-            let will_arrive = silent_since.is_stopping
-                && !is_strict
-                && self.waits_for_reader()
-                && !socket.has_unread_bytes();
+            let will_arrive = silent_since.is_stopping && !is_strict && self.waits_for_reader();
             let silent_since = if is_strict { silent_since.strict } else { silent_since.usual };
             let progress = match acknowledged_at {
                 Some(at) if Some(at) <= silent_since => Progress::AcknowledgedLongAgo,
@@ -380,7 +375,7 @@ impl Pops {
                 }
                 Some(Verdict::DeliverAgain) => {
                     if acknowledged_at.is_none() && self.link() == Link::Open {
-                        self.reset_connection(socket);
+                        self.reset_connection(&reset);
                     }
                     self.ledger.pops.lock().abandon(number);
                 }

@@ -19,15 +19,17 @@ use crate::server::Unhealthy;
 use crate::transport::send_queue::{HostState, SendQueue};
 
 /// Settles the pops that have a verdict, and removes a closed client once it has none in transit.
-pub fn check(node: &Node, client: &Client, silent_since: SilentSince, now: Instant) {
+pub fn check(node: &Node, client: &Client, mut silent_since: SilentSince, now: Instant) {
+    // A socket that is closed with unread input discards the replies that it has not sent.
+    silent_since.is_stopping = silent_since.is_stopping && !client.socket.has_unread_bytes();
     let mut must_abort = false;
     let mut settle = |pops: &mut Pops, is_writing| {
         inspect(client, pops, is_writing, now);
         if pops.has_expired(now) {
-            pops.reset_connection(&client.socket);
+            pops.reset_connection(|| client.socket.reset());
             must_abort = !pops.is_closed();
         }
-        for (number, sent_at) in pops.settle(&client.socket, silent_since) {
+        for (number, sent_at) in pops.settle(|| client.socket.reset(), silent_since) {
             let reset =
                 Reset { number, sent_at, client: client.address, connected_at: client.opened };
             node.redelivery.resets.lock().push(reset);
@@ -87,7 +89,7 @@ pub fn before_write(client: &Client, pops: &mut Pops, view: View) {
     if pops.has_expired(now) {
         inspect(client, pops, false, now);
         if pops.has_expired(now) {
-            pops.reset_connection(&client.socket); // the write then fails
+            pops.reset_connection(|| client.socket.reset()); // the write then fails
         }
     }
 }
@@ -139,7 +141,8 @@ pub fn connection_closed(node: &Node, client: &Client) -> bool {
     let is_outage = lacks_leader || health.is_err() && !is_stopping;
     client.socket.shut_down_stream(Shutdown::Both);
     client.with_connection(|connection| {
-        connection.with_pops(|pops, _| pops.close(&client.socket, is_outage, is_stopping));
+        connection
+            .with_pops(|pops, _| pops.close(|| client.socket.reset(), is_outage, is_stopping));
     });
     check(node, client, SilentSince::default(), clock::now());
     true
