@@ -35,9 +35,9 @@ soak faults             5  each kill, pause and restart repeated many times
 soak threads            9  all real-process tests without fast paths
 soak slow               6  the real-process tests that wait long or overload the machine
 soak secure             5  the real-process fault tests with TLS and a password
-soak old-builds        25  builds every release (needs the git history)
-soak upgrade            2  rolling upgrades from every release, under load
-soak released          10  what the releases since 0.1.4 served, this build serves alike
+soak old-builds         5  builds the last release (needs the git history)
+soak upgrade            2  a rolling upgrade from the last release, under load
+soak released          10  what the last release served, this build serves alike
 soak memory-small      22  random loads on servers of 128 and 256 MiB
 soak memory-large      12  random loads on servers of 2 GiB (needs 8 GiB)
 soak memory-ulimit      7  the tests of the memory plan under a resource limit

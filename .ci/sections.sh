@@ -212,22 +212,20 @@ run_secure() {
 
 run_old_builds() {
     local directory=$target/released commit
-    while read -r commit _; do
-        [[ $commit != '#' && ! -x $directory/$commit ]] || continue
-        if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
-            echo "the released commit $commit is not in this repository's history."
-            echo "If this is a shallow clone, run: git fetch --unshallow"
-            exit 1
-        fi
-        rm -rf -- "$directory/source"
-        mkdir -p -- "$directory/source"
-        # With the times of the commit, cargo would take the previous release's build for current.
-        git archive "$commit" | tar -x --touch -C "$directory/source"
-        CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 \
-            cargo build --locked --manifest-path "$directory/source/Cargo.toml" \
-            --target-dir "$directory/build"
-        cp -- "$directory/build/debug/raft-server" "$directory/$commit"
-    done <tests/data/releases.txt
+    read -r commit _ < <(tail -n 1 tests/data/releases.txt)
+    [[ ! -x $directory/$commit ]] || return 0
+    if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
+        echo "the released commit $commit is not in this repository's history."
+        echo "If this is a shallow clone, run: git fetch --unshallow"
+        exit 1
+    fi
+    rm -rf -- "$directory/source"
+    mkdir -p -- "$directory/source"
+    git archive "$commit" | tar -x -C "$directory/source"
+    CARGO_PROFILE_DEV_OPT_LEVEL=1 CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 \
+        cargo build --locked --manifest-path "$directory/source/Cargo.toml" \
+        --target-dir "$directory/build"
+    cp -- "$directory/build/debug/raft-server" "$directory/$commit"
     rm -rf -- "$directory/build" "$directory/source"
 }
 

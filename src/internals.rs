@@ -86,13 +86,6 @@ pub mod lab {
 }
 
 pub mod node {
-    pub mod ext {
-        pub mod scripts {
-            pub mod cache {
-                pub use crate::node::ext::scripts::cache::Scripts;
-            }
-        }
-    }
     pub mod logging {
         pub mod logger {
             pub use crate::node::logging::logger::{install, set_context, use_json};
@@ -222,8 +215,7 @@ pub mod transport {
     pub mod handshake {
         pub use crate::transport::handshake::{
             ClusterVersions, HandshakeError, Identity, Introduction, LogState,
-            OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION, PeerHistory, Run, Standing,
-            Verdict, initiate,
+            PEER_PROTOCOL_VERSION, PeerHistory, Run, Standing, Verdict, initiate,
         };
     }
     pub mod link {

@@ -2,8 +2,8 @@
 //!
 //! All servers must understand every entry and give it the same meaning, but a cluster is upgraded
 //! one server at a time. So the log decides which commands and rules are in force, not the binary.
-//! That is the *cluster version*. It starts at [`ClusterVersion::V1`], and the leader raises it
-//! with a [`Control`] entry once every member supports the next one (`server/ext/upgrade.rs`).
+//! That is the *cluster version*. A log starts at [`ClusterVersion::V1`], and the leader raises it
+//! with a [`Control`] entry (`server/ext/upgrade.rs`).
 //! Entries before that one keep their old meaning, however often they are replayed. The module
 //! `since` lists the rules of each version.
 
@@ -44,12 +44,15 @@ impl ClusterVersion {
     pub const V9: ClusterVersion = ClusterVersion(9);
     /// Lets any write confirm the held pops of its connection.
     pub const V10: ClusterVersion = ClusterVersion(10);
+    /// The version of the last release. Older logs are replayed, but a peer must support this one,
+    /// and no write is appended below it.
+    pub const OLDEST_SERVED: ClusterVersion = ClusterVersion::V9;
     /// The highest version that this build supports.
     ///
     /// After you raise it, the build fails until `DIRECTORY_FORMAT_MAX` is raised too, which keeps
     /// older binaries out of the data directory. Add a golden log for the new version to
-    /// `tests/storage/golden/replay.rs`, and add the released version to `RELEASED` in
-    /// `src/sim/world/release.rs`, so that the simulator upgrades from it.
+    /// `tests/storage/golden/replay.rs`. Set `OLDEST_SERVED` and `src/sim/world/release.rs` to the
+    /// last release, so that the simulator upgrades from it.
     pub const LATEST: ClusterVersion = ClusterVersion::V10;
 
     /// Whether every rule that this build knows holds at this version.

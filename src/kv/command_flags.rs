@@ -106,8 +106,6 @@ pub(crate) enum Flag {
     KeepsCachingOverride,
     /// It subscribes or unsubscribes.
     ChangesSubscriptions,
-    /// Its arguments are patterns of channels to subscribe to.
-    SubscribesToPatterns,
     /// Its reply counts the subscribers of all servers, which only one server of a Cluster reports.
     CountsSubscribers,
     /// It returns the connection to its initial state.

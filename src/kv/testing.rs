@@ -4,7 +4,7 @@ use byteview::ByteView;
 
 use super::StateMachine;
 use super::bytes::Bytes;
-use super::cluster::Control;
+use super::cluster::{ClusterVersion, Control};
 use super::database::Database;
 use super::machine::Applied;
 use super::request::{Action, Command, Proposal, Query, Statement, Watch, encoding};
@@ -41,6 +41,14 @@ impl Proposal {
 }
 
 impl StateMachine {
+    /// An empty state at the latest cluster version, whose next entry is the first.
+    pub(crate) fn at_latest_version() -> StateMachine {
+        let mut machine = StateMachine::default();
+        let raise = Control::RaiseVersion(ClusterVersion::LATEST);
+        machine.cluster.apply(0, &raise, std::iter::empty());
+        machine
+    }
+
     /// Decodes and applies a client's write, as the applier does.
     pub(crate) fn apply_encoded(
         &mut self,

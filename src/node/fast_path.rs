@@ -99,13 +99,10 @@ fn try_send(server: &SharedServer, link: &Link, peer: ServerId) -> bool {
     let taken = server.take(|server| {
         // A snapshot chunk must be read from disk, which can block.
         let needs_disk = server.raft().has_snapshot_chunk(peer);
-        let fragments = server.accepts_fragments(peer);
-        (!needs_disk).then(|| (server.take_outgoing(peer), server.has_messages(peer), fragments))
+        (!needs_disk).then(|| (server.take_outgoing(peer), server.has_messages(peer)))
     });
-    let Some((mut messages, has_more, accepts_fragments)) = taken else { return false };
-    if accepts_fragments {
-        link.hold_back_large(&mut messages);
-    }
+    let Some((mut messages, has_more)) = taken else { return false };
+    link.hold_back_large(&mut messages);
     let is_sent = messages.is_empty() || matches!(link.send_batch(&messages), Sent::All);
     is_sent && !has_more && !link.has_fragments()
 }

@@ -26,6 +26,7 @@ use super::snapshots::handoff::SharedHandoff;
 use super::spawner::Spawner;
 use super::threads::{applier, client_poller, log_writer, sampler, snapshotter, ticker};
 use crate::config::{ConfigError, Password, ServerConfig};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Host;
 use crate::storage::disk::Urgency;
 
@@ -112,13 +113,18 @@ pub fn assemble(
     let Setup { config, host, server, machine, .. } = *setup;
     let memory = memory::start(setup, snapshot_urgency, reports::memory_pools)?;
     let ids = ClientIds::new(host.server, host.incarnation);
+    let settings = RuntimeSettings::new(machine);
+    // Writes need not wait for the replay to reach the entry that has raised the version.
+    if server.read(|server| server.log_has_version(ClusterVersion::OLDEST_SERVED)) {
+        settings.raise_version(ClusterVersion::OLDEST_SERVED);
+    }
     Ok(Node {
         config: config.clone(),
         started: Instant::now(),
         server: Arc::clone(server),
         state_machine: Mutex::new(machine.clone()),
         health: Mutex::new(Ok(())),
-        settings: RuntimeSettings::new(machine),
+        settings,
         clients: Clients::new(connections_max, ids, memory.slow_reads.clone()),
         client_warnings: Default::default(),
         pollers: Default::default(),

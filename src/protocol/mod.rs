@@ -35,9 +35,8 @@ pub(crate) mod topology;
 pub(crate) mod types;
 pub mod wire;
 
-pub use self::commands::{ScriptCache, ScriptKind};
 pub use self::session::Session;
-pub(crate) use self::session::{LocalSteps, SessionReport, SubscriptionRequest, UsageStep};
+pub(crate) use self::session::{LocalSteps, SessionReport, SubscriptionRequest};
 pub(crate) use self::types::MemberOutcome;
 pub(crate) use self::types::excerpt;
 pub use self::types::{AdminCommand, Fault, Introspection, Limits, Route};

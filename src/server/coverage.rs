@@ -76,7 +76,6 @@ branches! {
     NoSpace: "gateway: a write is refused for a full disk",
 
     AlreadyAppended: "server: a resent write is in the log already",
-    WriteAheadOfVersion: "server: a write waits for its cluster version",
     PeerTooOld: "server: a peer is too old for the cluster version",
     LeaseRecovered: "server: a restarted server waits for a lease",
     LeaseEnded: "server: a leader gives up its lease",
@@ -85,7 +84,6 @@ branches! {
     RemovalBelieved: "server: a server learns of its removal",
     RemovalDoubted: "server: a removal notice is ignored",
     FormerResponds: "server: an admission finds the former server running",
-    AdmissionDespiteDown: "server: an admission goes ahead while a member is down",
     FormerRemoved: "server: an admission removes the former server",
     AdmissionClaimed: "server: a directory claims an admitted id",
     FoundersBound: "server: the founders' ids are bound before an admission",

@@ -110,9 +110,9 @@ impl Server {
         }
         let mut messages = MessageBatch { raft: self.raft.take_messages(to), gateway };
         self.attach_log_time(&mut messages); // ext::time
-        self.attach_term_start(to, &mut messages); // ext::rollback
+        self.attach_term_start(&mut messages); // ext::rollback
         if self.budgets.is_unrecorded {
-            self.attach_budget(to, &mut messages); // ext::budget
+            self.attach_budget(&mut messages); // ext::budget
         }
         messages
     }

@@ -36,9 +36,11 @@ impl Server {
         let bytes = command.len();
         let blocked = |refusal| Blocked { bytes, cause: Cause::Core(refusal) };
         // ext::upgrade: an old member could not decode the entry.
-        if !self.cluster.version().is_latest() && !self.log_allows(&command) {
-            coverage::reached(Branch::WriteAheadOfVersion);
-            return Err(Blocked { bytes, cause: Cause::VersionTooLow });
+        if !self.cluster.version().is_latest() {
+            self.propose_first_version_if_due().map_err(blocked)?;
+            if !self.log_allows(&command) {
+                return Err(Blocked { bytes, cause: Cause::VersionTooLow });
+            }
         }
         // ext::time, ext::budget: entries that were put off go first, as the write depends on them.
         if self.is_upkeep_due {

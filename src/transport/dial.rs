@@ -81,8 +81,6 @@ pub struct Dialled {
     pub stream: TcpStream,
     /// The server that answered.
     pub peer: Identity,
-    /// The protocol version of the connection.
-    pub version: u32,
 }
 
 /// Makes connections to one peer.
@@ -103,56 +101,32 @@ impl Dialler<'_> {
         last_address: Option<SocketAddr>,
         history: &dyn PeerHistory,
     ) -> Result<(Dialled, Option<TlsSession>), DialError> {
+        let greet = |channel: Channel<'_>| {
+            let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
+            handshake::initiate(channel, self.ours, self.peer, history, deadline)
+        };
         try_addresses(name, last_address, |address| {
-            let mut version = handshake::PEER_PROTOCOL_VERSION;
-            loop {
-                match self.dial_in_version(address, version, history) {
-                    // Always lower than `version`.
-                    Err(DialError::Hello { source: HandshakeError::Older(older), .. }) => {
-                        version = older;
-                    }
-                    result => return result,
-                }
-            }
+            let (peer, stream, session) =
+                open(address, self.peer, self.security, self.timeout, greet)?;
+            Ok((Dialled { stream, peer }, session))
         })
     }
 
-    /// Asks the peer to inject a fault, and returns its description of the result. `None` if the
-    /// peer is too old for the request.
+    /// Asks the peer to inject a fault, and returns its description of the result.
     pub(crate) fn request_fault(
         &self,
         name: &str,
         fault: &ClusterFault,
-    ) -> Result<Option<String>, DialError> {
+    ) -> Result<String, DialError> {
         // A client is waiting, so the TLS handshake gets no more time than the other steps.
         let security = self.security.with_timeout(self.timeout);
         try_addresses(name, None, |address| {
             let request = |channel: Channel<'_>| {
                 let deadline = Instant::now() + self.timeout;
-                match handshake::fault::request(channel, self.ours, self.peer, fault, deadline) {
-                    Err(HandshakeError::Older(_)) => Ok(None),
-                    Err(error) if channel.session.is_none() && secure::is_closed(&error) => {
-                        Ok(None)
-                    }
-                    result => result.map(Some),
-                }
+                handshake::fault::request(channel, self.ours, self.peer, fault, deadline)
             };
             Ok(open(address, self.peer, &security, self.timeout, request)?.0)
         })
-    }
-
-    fn dial_in_version(
-        &self,
-        address: SocketAddr,
-        version: u32,
-        history: &dyn PeerHistory,
-    ) -> Result<(Dialled, Option<TlsSession>), DialError> {
-        let greet = |channel: Channel<'_>| {
-            let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
-            handshake::initiate(channel, version, self.ours, self.peer, history, deadline)
-        };
-        let (peer, stream, session) = open(address, self.peer, self.security, self.timeout, greet)?;
-        Ok((Dialled { stream, peer, version }, session))
     }
 }
 
@@ -206,7 +180,7 @@ impl Inquirer {
 }
 
 /// Connects, and runs the first `exchange`. Without TLS, a proof precedes it if this server or the
-/// peer demands one. A peer that does not might be too old to understand it.
+/// peer demands one.
 fn open<T>(
     address: SocketAddr,
     peer: ServerId,

@@ -38,27 +38,15 @@ pub(crate) enum Notice {
     Removed { committed: EntryId },
     /// The sender is shutting down on purpose.
     Goodbye,
-    /// Asks for a `Pong`. It is sent only to a peer that supports cluster version 6.
+    /// Asks for a `Pong`.
     Ping { sent_at_us: u64 },
     /// Returns the time in a `Ping`.
     Pong { sent_at_us: u64 },
-    /// The sender's Sentinel address, if it has one. It is sent once on each connection, and only
-    /// to a peer that supports cluster version 7.
+    /// The sender's Sentinel address, if it has one. It is sent once on each connection.
     Sentinel { address: Option<String> },
 }
 
 impl Notice {
-    /// The first protocol version that has this notice.
-    pub(crate) fn since_version(&self) -> u32 {
-        match self {
-            Notice::Removed { .. } => 7,
-            Notice::Goodbye
-            | Notice::Ping { .. }
-            | Notice::Pong { .. }
-            | Notice::Sentinel { .. } => 8,
-        }
-    }
-
     /// Appends a frame that holds only this notice.
     pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
         let payload = to_bytes(&(MessageBatch::default(), self));

@@ -453,9 +453,11 @@ fn fake_server_replying(answer: &'static str) -> String {
     fake_server(move |_| answer.to_owned())
 }
 
-const LEADER_STATUS: &str = "*15\n+server: 1\n+cluster: c\n+version: 0\n+role: leader\n+term: 7\n\
+const LEADER_STATUS: &str = "*23\n+server: 1\n+cluster: c\n+version: 0\n+role: leader\n+term: 7\n\
     +leader: 1\n+voted_for: 1\n+commit: 3\n+applied: 3\n+last_index: 3\n+durable_index: 3\n\
-    +committed_in_term: yes\n+connections: 1\n+pending: 0\n+pending_bytes: 0\n";
+    +committed_in_term: yes\n+connections: 1\n+pending: 0\n+pending_bytes: 0\n+votes: yes\n\
+    +first_index: 1\n+snapshot: 0\n+snapshot_bytes: 0\n+disk_full: no\n+memory_full: no\n\
+    +cluster_version: 9\n+cluster_version_max: 9\n";
 
 /// After one refusal the clients must return to the leader. Otherwise they would drift to the
 /// followers while the report still says "leader".

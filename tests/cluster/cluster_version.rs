@@ -17,32 +17,49 @@ fn last_status_line(cluster: &Cluster, id: usize) -> String {
     output.lines().last().unwrap_or_default().to_owned()
 }
 
+fn wait_for_version(cluster: &Cluster, id: usize, line: &str) {
+    wait_for(line, REPLY_TIMEOUT, || (last_status_line(cluster, id) == line).then_some(()));
+}
+
 fn directory_format(cluster: &Cluster, id: usize) -> u32 {
     read_identity(&cluster.data(id)).expect("an intact directory").format
 }
 
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
-fn the_version_waits_for_a_member_that_has_never_run() {
+fn a_new_cluster_has_every_command_as_soon_as_a_majority_runs() {
     let cluster = Cluster::prepare(3);
     (1..=3).for_each(|id| cluster.init(id));
     (1..=2).for_each(|id| cluster.serve(id));
+    let mut client = Connection::open(&cluster.address(3 - cluster.leader()));
+    assert_eq!(client.call("HSET hash field value"), ":1");
+    assert_eq!(client.call("EVAL \"return 7\" 0"), ":7");
+    assert_eq!(client.call("SETRANGE large 14000000 x"), ":14000001");
+    for id in 1..=2 {
+        wait_for_version(&cluster, id, "cluster version 10");
+        assert_eq!(directory_format(&cluster, id), 11, "older binaries are kept out");
+    }
+    cluster.serve(3);
+    assert_eq!(cluster.client(3).retry("HGET hash field"), "+value");
+}
+
+/// The server that is down may come back with the last release, so version 10 waits for it.
+#[test]
+fn a_cluster_of_version_1_is_raised_and_served_while_one_of_its_servers_is_down() {
+    let cluster = named_like_the_fixtures(3);
+    (1..=3).for_each(|id| copy(&fixture(&format!("cluster-1/data-{id}")), &cluster.data(id)));
+    fs::create_dir(cluster.data(3).join("snapshots")).expect("git keeps no empty directory");
+    (1..=2).for_each(|id| cluster.serve(id));
     let leader = cluster.leader();
-    let mut client = Connection::open(&cluster.address(leader));
-    assert_eq!(client.call("SET key value"), "+OK");
-    assert!(client.call("TIME").starts_with("-ERR TIME needs cluster version 6"));
-    let waiting = "cluster version 1; 10 waits for n3 (older, or down)";
-    assert_eq!(last_status_line(&cluster, leader), waiting);
-    assert_eq!(directory_format(&cluster, leader), 2, "an older binary may still open it");
+    let mut client = Connection::open(&cluster.address(3 - leader));
+    assert_eq!(client.call("HSET hash field value"), ":1");
+    assert_eq!(client.request("MGET before after count"), ["*3", "+snapshot", "+log", "+6"]);
+    wait_for_version(&cluster, leader, "cluster version 9; 10 waits for n3 (older, or down)");
+    assert_eq!(directory_format(&cluster, leader), 10, "the last release may still open it");
 
     cluster.serve(3);
-    for id in 1..=3 {
-        wait_for("the version rises, and older binaries are kept out", REPLY_TIMEOUT, || {
-            let is_raised = last_status_line(&cluster, id) == "cluster version 10";
-            (is_raised && directory_format(&cluster, id) == 10).then_some(())
-        });
-    }
-    assert_eq!(client.request("TIME").len(), 3, "a list of seconds and microseconds");
+    (1..=3).for_each(|id| wait_for_version(&cluster, id, "cluster version 10"));
+    assert_eq!(cluster.client(3).retry("GET count"), "+6");
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -62,11 +79,16 @@ fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/formats").join(name)
 }
 
-/// A stopped server with a copy of the fixture. `tests/data/formats/README` lists what filled it.
-fn with_fixture(name: &str) -> Cluster {
-    let cluster = Cluster::prepare(1);
+fn named_like_the_fixtures(servers: usize) -> Cluster {
+    let cluster = Cluster::prepare(servers);
     let config = fs::read_to_string(cluster.config()).expect("read cluster.toml");
     fs::write(cluster.config(), config.replace(&cluster.id, "formats")).expect("write it");
+    cluster
+}
+
+/// A stopped server with a copy of the fixture. `tests/data/formats/README` lists what filled it.
+fn with_fixture(name: &str) -> Cluster {
+    let cluster = named_like_the_fixtures(1);
     copy(&fixture(name), &cluster.data(1));
     cluster
 }

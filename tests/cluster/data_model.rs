@@ -395,7 +395,7 @@ fn introspection_sees_earlier_pipelined_commands() {
     client.send("CLIENT SETNAME painter\nCLIENT LIST\n");
     assert_eq!(client.line(), "+OK");
     let clients = client.reply();
-    assert!(clients.iter().any(|line| line.ends_with("name=painter")), "{clients:?}");
+    assert!(clients.iter().any(|line| line.contains(" name=painter ")), "{clients:?}");
 }
 
 /// A request at a limit is accepted, one above it is refused, and the connection stays open.

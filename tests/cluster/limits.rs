@@ -199,7 +199,7 @@ fn pending_requests_per_connection_are_bounded() {
     let cluster = serve(3, limits);
     let mut watcher = Connection::open(&cluster.address(1));
     let mut has_client = |name: &str| {
-        watcher.request("CLIENT LIST").iter().any(|line| line.ends_with(&format!("name={name}")))
+        watcher.request("CLIENT LIST").iter().any(|line| line.contains(&format!(" name={name} ")))
     };
     let mut clients = Vec::new();
     // The number and length of the pending requests, and whether the next request is read.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use raft_server::internals::server::gateway::message::MessageBatch;
 use raft_server::internals::transport::dial::{CONNECT_TIMEOUT, Dialler};
-use raft_server::internals::transport::handshake::{Identity, PeerHistory, Run};
+use raft_server::internals::transport::handshake::{ClusterVersions, Identity, PeerHistory, Run};
 use raft_server::internals::transport::link::{PeerLink, Sent};
 use raft_server::raft::message::{AppendEntries, HeartbeatSeq, Message};
 use raft_server::raft::types::{Entry, EntryId, Index, Payload, ServerId, Term, Timestamp};
@@ -133,6 +133,9 @@ fn a_disk_error_exits_with_code_7() {
 fn a_panic_in_one_thread_exits_the_process() {
     struct NoKnownPeers;
     impl PeerHistory for NoKnownPeers {
+        fn cluster_versions(&self) -> ClusterVersions {
+            ClusterVersions { supported: 10, required: 9 }
+        }
         fn last_met(&self, _: ServerId) -> Option<Run> {
             None
         }

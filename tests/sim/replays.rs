@@ -14,7 +14,7 @@ fn events(recording: &Value) -> impl Iterator<Item = &Value> {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn recording_does_not_change_a_run() {
     let options = Options { steps: 500, servers: Some(3), ..Options::default() };
-    for seed in [7, bootstrap_seed(7)] {
+    for seed in [7, bootstrap_seed(8)] {
         let (replay, (stats, result)) = (record(&options, seed, None), run_seed(&options, seed));
         assert_eq!((replay.stats, replay.result), (stats, result), "seed {seed}");
         assert_eq!((&replay.recording.violation, &replay.recording.omitted), (&None, &None));

@@ -16,11 +16,9 @@ const EXEMPT: [&str; 5] = [
 const EXEMPT_LINES: [&str; 1] = ["const _: () = assert!("];
 
 /// The rules that `src/kv` uses, but that cannot change the result of an entry.
-const WITHOUT_EFFECT_ON_REPLAY: [(&str, &str); 6] = [
-    ("CALLS", "an entry parses commands only in a script, and scripts are as new as calls"),
+const WITHOUT_EFFECT_ON_REPLAY: [(&str, &str); 4] = [
     ("CONFIRMING_WRITES", "it only decides when an entry may be proposed"),
     ("DATABASES", "the other databases are empty at version 1"),
-    ("LARGE_ENTRIES", "it only decides when an entry may be proposed"),
     ("REDELIVERY", "it only rejects a snapshot that no server writes"),
     ("SCRIPTS", "version 1 refuses a script as it refuses every newer proposal"),
 ];

@@ -201,7 +201,6 @@ mod tests {
         assert_eq!(ErrorClass::of(b"UNKNOWN deadline"), ErrorClass::Unknown);
         assert_eq!(ErrorClass::of(b"ERR unknown command"), ErrorClass::InvalidRequest);
         assert_eq!(ErrorClass::of(b"ERR max number of clients reached"), ErrorClass::Refused);
-        assert_eq!(ErrorClass::of(b"ERR too many connections; a limit"), ErrorClass::Refused);
         assert_eq!(ErrorClass::of(b"NOLEADERS"), ErrorClass::InvalidRequest);
     }
 }

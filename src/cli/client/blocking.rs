@@ -108,10 +108,7 @@ pub fn exit_code(error: &io::Error) -> i32 {
 
 /// Whether a cluster that has no password has refused an admin command from another host.
 pub fn is_not_local(error: &io::Error) -> bool {
-    // The second is the text of release 0.1.0.
-    let (texts, text) =
-        (["only from the server's own host", "only from the host"], error.to_string());
-    Rejection::is_denial(error) && texts.iter().any(|it| text.contains(it))
+    Rejection::is_denial(error) && error.to_string().contains("only from the server's own host")
 }
 
 /// The error for a reply that is not of the type which the request calls for.

@@ -15,15 +15,13 @@ pub(crate) enum ErrorKind {
 }
 
 impl ErrorKind {
-    /// `error` is from any release of this server, or from Redis.
+    /// `error` is from this server, or from Redis.
     pub(crate) fn of(error: &str) -> ErrorKind {
         let (code, text) = error.split_once(' ').unwrap_or((error, ""));
-        // The second is the text of release 0.1.0.
-        let too_many = ["max number of clients", "too many connections"];
         match code {
             "NOLEADER" | "CLUSTERDOWN" | "TRYAGAIN" | "LOADING" | "SHUTDOWN" | "BUSY"
             | "MASTERDOWN" => ErrorKind::Unavailable,
-            "ERR" if too_many.iter().any(|it| text.starts_with(it)) => ErrorKind::Unavailable,
+            "ERR" if text.starts_with("max number of clients") => ErrorKind::Unavailable,
             "NOTLEADER" | "MOVED" => ErrorKind::Redirected,
             "NOSPACE" | "OOM" => ErrorKind::Full,
             "UNKNOWN" => ErrorKind::Unknown,

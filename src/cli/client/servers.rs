@@ -210,7 +210,6 @@ fn status(connection: &mut Connection) -> io::Result<ServerStatus> {
 pub fn members(connection: &mut Connection, address: &str) -> io::Result<MembersReport> {
     match connection.call(&["RAFT", "MEMBERS"], REPLY_TIMEOUT) {
         Ok(Received::Bulk(json)) => parse_report(&json),
-        Ok(Received::Error(it)) if it.starts_with("ERR") => members_by_status(connection, address),
         Ok(other) => Err(blocking::unexpected(&other)),
         // A user who is no administrator may still have the right to STATUS.
         Err(it) if it.to_string().contains("NOPERM") => members_by_status(connection, address),
@@ -218,7 +217,6 @@ pub fn members(connection: &mut Connection, address: &str) -> io::Result<Members
     }
 }
 
-/// For a server that does not know RAFT MEMBERS.
 fn members_by_status(connection: &mut Connection, address: &str) -> io::Result<MembersReport> {
     let mut status = status(connection)?;
     let ServerStatus { report, details, .. } = &mut status;
@@ -226,15 +224,5 @@ fn members_by_status(connection: &mut Connection, address: &str) -> io::Result<M
     // `address` may be that of a proxy, so it only stands in for a server that does not name its
     // own.
     addresses.entry(report.server).or_insert_with(|| address.to_owned());
-    // Release 0.1.0 names the leader's address only in a redirection. This transfer would do
-    // nothing even if the server had become the leader meanwhile.
-    let own = report.server.to_string();
-    if let Some(leader) = report.leader.filter(|leader| !addresses.contains_key(leader))
-        && let Ok(Received::Error(error)) =
-            connection.call(&["RAFT", "TRANSFER", &own], REPLY_TIMEOUT)
-        && let Some(address) = error.strip_prefix("MOVED 0 ")
-    {
-        addresses.insert(leader, address.to_owned());
-    }
     Ok(status.members())
 }

@@ -16,8 +16,7 @@ groups:
             {{ $labels.instance }} cannot be scraped. Read its /readyz and its log, and start it.
             If its disk is lost, use `raft-server member replace`.
 
-      # These two cover the problems that have no alert of their own. The alerts below use metrics
-      # that older servers have too.
+      # These two cover the problems that have no alert of their own.
       - alert: RaftServerError
         expr: >-
           raft_server_problems{severity="error",

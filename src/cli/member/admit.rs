@@ -34,10 +34,7 @@ pub fn add(
     let is_complete = listed.is_some() || name.is_none() || !given.is_empty();
     // Otherwise the leader may know the addresses.
     let mut new = is_complete.then(|| given.or(listed)).transpose()?;
-    let view = match is_read_replica {
-        true => context.view_with_read_replicas()?,
-        false => context.view_with_roster()?,
-    };
+    let view = context.cluster.view()?;
     let place = match (name, &new) {
         (None, Some(new)) => choose_place(context, &view.report, new)?,
         _ => name.map_or(0, Name::place),
@@ -104,7 +101,7 @@ pub fn replace(
     name: Name,
     given: &AddressArguments,
 ) -> Result<String, Failure> {
-    let mut view = context.view_with_roster()?;
+    let mut view = context.cluster.view()?;
     let (place, listed) = (name.place(), context.block(name.place()));
     if let Some(next) = name.successor(&view.report) {
         return arrival::wait(context, next.id);

@@ -114,22 +114,13 @@ impl Cluster {
         reports.filter(|it| it.member(it.server).is_some()).max_by_key(|report| report.commit)
     }
 
-    /// The address at which this server has answered.
-    pub fn address_of(&self, id: u32) -> Option<&str> {
-        let mut links = self.links();
-        links.find(|(_, link)| link.report.server == id).map(|(it, _)| it.address.as_str())
-    }
-
     /// Sends `RAFT` with these words to the leader, or to a follower that accepts and relays it.
     pub fn request(&mut self, view: &View, words: &[&str]) -> Result<Answer, Failure> {
-        // A server without RAFT MEMBERS has no RELAY either, and does not answer one.
-        let relays = |report: &MembersReport| report.election_timeout_ms.is_some();
         let leader = &view.report;
-        let words = words.iter().filter(|word| **word != "RELAY" || relays(leader));
         let command: Vec<&str> = ["RAFT"].iter().chain(words).copied().collect();
         let rank = |server: &Server| {
             let it = &server.link.as_ref().filter(|_| !server.is_remote)?.report;
-            let can_relay = relays(leader) && relays(it) && it.leader == leader.leader;
+            let can_relay = it.leader == leader.leader;
             let is_follower = it.server != leader.server;
             (it.cluster == leader.cluster && (!is_follower || can_relay)).then_some(is_follower)
         };
@@ -243,10 +234,8 @@ impl Cluster {
         if self.servers.all.iter().any(|server| !server.is_known) {
             return None;
         }
-        let can_relay =
-            |it: &MembersReport| it.leader.is_some() && it.election_timeout_ms.is_some();
         let (follower, _) =
-            self.links().find(|(it, link)| !it.is_remote && can_relay(&link.report))?;
+            self.links().find(|(it, link)| !it.is_remote && link.report.leader.is_some())?;
         let (address, asked_at) = (follower.address.clone(), Instant::now());
         let server = self.servers.all.iter_mut().find(|server| server.address == address)?;
         match server.link.as_mut()?.connection.call(&["RAFT", "MEMBERS", "RELAY"], REQUEST_TIMEOUT)
@@ -275,14 +264,6 @@ impl Cluster {
         {
             return Ok(Answer::Waiting("looking for a server that takes the request".to_owned()));
         }
-        let text = match leader.election_timeout_ms {
-            Some(_) => NOT_LOCAL.to_owned(),
-            None => format!(
-                "the leader n{} is of an older version, and takes changes only from its own host: \
-                 run this command there",
-                leader.server
-            ),
-        };
-        Err(Failure::new(DENIED, text))
+        Err(Failure::new(DENIED, NOT_LOCAL.to_owned()))
     }
 }

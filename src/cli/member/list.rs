@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use crate::config::ClusterConfig;
 use crate::protocol::introspect::{MemberReport, MemberState, MembersReport};
 
 use super::cluster::Cluster;
@@ -14,16 +13,8 @@ use crate::cli::output;
 /// After this long without the leader's report, another server's is shown.
 const LEADER_WAIT: Duration = Duration::from_millis(1500);
 
-pub fn run(cluster: &mut Cluster, file: Option<&ClusterConfig>, json: bool) -> Result<(), Failure> {
-    let mut report = find_report(cluster)?;
-    // An older server does not report all addresses.
-    let blocks = file.map(ClusterConfig::blocks).unwrap_or_default();
-    for member in report.members.iter_mut().filter(|member| member.peer.is_none()) {
-        let block = blocks.get(&member.place);
-        let answered_at = cluster.address_of(member.id).map(str::to_owned);
-        member.client = member.client.take().or(answered_at).or(block.map(|it| it.client.clone()));
-        member.peer = block.map(|it| it.peer.clone());
-    }
+pub fn run(cluster: &mut Cluster, json: bool) -> Result<(), Failure> {
+    let report = find_report(cluster)?;
     let lines = match json {
         true => vec![serde_json::to_string_pretty(&report).expect("a report serializes to JSON")],
         false => table(&View { report, watched: Duration::ZERO }),

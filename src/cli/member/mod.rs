@@ -21,15 +21,12 @@ use std::time::Duration;
 
 use crate::config::naming::configured_cluster;
 use crate::config::{ClusterConfig, parse_duration};
-use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::roster::Addresses;
-use crate::server::AdmissionError;
 use clap::{Args, Subcommand};
 
 use self::addresses::AddressArguments;
 use self::cluster::Cluster;
 use self::name::Name;
-use self::view::View;
 use super::connection::ConnectionArguments;
 use super::exit::{Failure, OK};
 use super::output;
@@ -42,9 +39,6 @@ Exit codes: 0 done, or done before, 1 no server can be reached, 2 usage error, 3
 configuration, certificate or password file, 9 TLS or authentication failed, or this user or host
 may not make changes, 10 refused, 12 no such member, or begun but not done: --timeout has passed,
 or the leader cannot reach the new server.";
-
-/// The cluster version rises within this time once all servers support the next one.
-const VERSION_RISE: Duration = Duration::from_secs(2);
 
 /// A week.
 const TIMEOUT_S_MAX: u64 = 7 * 24 * 3600;
@@ -187,7 +181,7 @@ pub fn run(arguments: &MemberArguments) -> Result<i32, Failure> {
     }
     let done = match &arguments.command {
         MemberCommand::List { json } => {
-            return list::run(&mut context.cluster, context.file.as_ref(), *json).map(|()| OK);
+            return list::run(&mut context.cluster, *json).map(|()| OK);
         }
         MemberCommand::Add { id, learner, addresses } => {
             admit::add(&mut context, *id, *learner, addresses)?
@@ -237,34 +231,5 @@ impl Context {
     /// The addresses that the file has for a place.
     fn block(&self, place: u32) -> Option<Addresses> {
         self.file.as_ref()?.blocks().get(&place).map(addresses::of_block)
-    }
-
-    /// The view of a leader that can admit servers. It decides itself whether the others can.
-    fn view_with_roster(&mut self) -> Result<View, Failure> {
-        let view = self.cluster.view()?;
-        let version = view.report.cluster_version;
-        if view.report.election_timeout_ms.is_none() && version < 4 {
-            return Err(self.cluster.refusal(&format!(
-                "this needs cluster version 6, and the cluster has {version}: upgrade all servers \
-                 first, or use `init --join` and RAFT ADD"
-            )));
-        }
-        Ok(view)
-    }
-
-    /// The view of a leader that can admit read replicas. A new cluster needs a moment for that.
-    fn view_with_read_replicas(&mut self) -> Result<View, Failure> {
-        loop {
-            let view = self.cluster.view()?;
-            let version = ClusterVersion(view.report.cluster_version);
-            if version >= since::READ_REPLICAS {
-                return Ok(view);
-            }
-            if view.watched > VERSION_RISE {
-                let why = AdmissionError::NoReadReplicas(version);
-                return Err(self.cluster.refusal(&why.to_string()));
-            }
-            self.cluster.wait("waiting for the cluster version to rise")?;
-        }
     }
 }

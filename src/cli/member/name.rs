@@ -39,8 +39,8 @@ impl Name {
         report.occupant(self.place()).filter(|it| self.is_exact && it.id > self.id)
     }
 
-    /// The last server of this place, if it is vacant. Below cluster version 6 nothing records
-    /// that, so any place that `is_listed` in the file counts.
+    /// The last server of this place, if it is vacant. The roster has no record of a server that
+    /// was removed below cluster version 6, so any place that `is_listed` in the file counts.
     pub fn former(self, report: &MembersReport, is_listed: bool) -> Option<u32> {
         let recorded = report.removed.iter().copied().find(|it| naming::place(*it) == self.place());
         let is_vacant = report.occupant(self.place()).is_none();

@@ -9,7 +9,7 @@ use crate::cli::exit::Failure;
 
 /// Returns what to report.
 pub fn run(context: &mut Context, name: Name) -> Result<String, Failure> {
-    let view = context.view_with_read_replicas()?;
+    let view = context.cluster.view()?;
     let member = name.find(&view.report)?;
     let (id, was_voter) = (member.id, member.state == MemberState::Voter);
     if context.wait == Wait::No {

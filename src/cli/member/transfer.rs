@@ -86,6 +86,6 @@ fn nearest(view: &View) -> Option<&MemberReport> {
             return Some(voter);
         }
     }
-    // A leader before release 0.1.6 names no successors.
+    // No follower is up to date.
     view.voters(Liveness::Up, leader).max_by_key(|it| it.match_index)
 }

@@ -12,7 +12,7 @@ use crate::cli::exit::Failure;
 /// Returns what to report.
 pub fn run(context: &mut Context, name: Name, given: &AddressArguments) -> Result<String, Failure> {
     let listed = given.is_empty().then(|| given.or(context.block(name.place()))).transpose()?;
-    let mut view = context.view_with_roster()?;
+    let mut view = context.cluster.view()?;
     let member = name.find(&view.report)?;
     let (id, old) = (member.id, addresses::of_member(member));
     let new = given.or(listed.or(old.clone()))?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::config::limits::TICK_MS;
 use crate::protocol::introspect::{MemberReport, MembersReport};
 
-/// For a leader that does not report its own.
+/// For a report that is made from STATUS.
 const ELECTION_TIMEOUT_MS: u64 = 1000;
 
 pub struct View {

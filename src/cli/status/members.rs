@@ -14,10 +14,9 @@ use super::probe::{Probe, statuses};
 /// The file's servers name the leader, the leader names the rest, and the last round queries those.
 const ROUNDS_MAX: usize = 3;
 
-/// The answers of the members, and those at the file's other addresses.
+/// The answers of the members.
 pub struct Survey {
     pub members: Vec<Probe>,
-    pub others: Vec<Probe>,
     /// The places in the file, if the members were found through it.
     pub places: Vec<u32>,
 }
@@ -37,7 +36,7 @@ pub fn survey(file: &ClusterConfig, connector: &Connector) -> Survey {
     }
     let members = members(file, &probes);
     if members.is_empty() {
-        return Survey { members: probes, others: Vec::new(), places };
+        return Survey { members: probes, places };
     }
     let take = |(id, address): (u32, String)| {
         let mut probe = probes.remove(probes.iter().position(|it| it.address == address)?);
@@ -45,7 +44,7 @@ pub fn survey(file: &ClusterConfig, connector: &Connector) -> Survey {
         Some(probe)
     };
     let members = members.into_iter().filter_map(take).collect();
-    Survey { members, others: probes, places }
+    Survey { members, places }
 }
 
 /// The id and the client address of each member, according to the best informed server.

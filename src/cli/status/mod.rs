@@ -79,7 +79,7 @@ pub fn run(arguments: &StatusArguments) -> Result<i32, Failure> {
             Some(file) => members::survey(file, &connector),
             None => {
                 let members = Probe::of_all(&addresses, &connector);
-                Survey { members, others: Vec::new(), places: Vec::new() }
+                Survey { members, places: Vec::new() }
             }
         };
         let probes = &survey.members;

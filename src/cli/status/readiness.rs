@@ -67,7 +67,7 @@ impl Readiness {
             };
             let spare: Vec<Probe> = spare.into_iter().filter(is_ready).collect();
             let ready = given.iter().chain(&spare);
-            let warning = voters.check(ready, &survey.others).map_err(Unready::NotYet)?;
+            let warning = voters.check(ready).map_err(Unready::NotYet)?;
             voters.check_none_expected(&survey.places).map_err(Unready::NotYet)?;
             // The members that are not required are read replicas.
             let problems = survey.members.iter().filter_map(|it| check_alone(it).err());

@@ -31,10 +31,12 @@ fn mock_server(reply: &'static str) -> String {
     address
 }
 
-const LEADER: &str = "*16\n+server: 1\n+cluster: c\n+version: 0\n+role: leader\n+term: 2\n\
+const LEADER: &str = "*24\n+server: 1\n+cluster: c\n+version: 0\n+role: leader\n+term: 2\n\
     +leader: 1\n+voted_for: 1\n+commit: 3\n+applied: 3\n+last_index: 3\n+durable_index: 3\n\
-    +committed_in_term: yes\n+connections: 1\n+pending: 0\n+pending_bytes: 0\n\
-    +peer 2: state=stream match_index=3 next_index=4 last_contact_ms=9\n";
+    +committed_in_term: yes\n+connections: 1\n+pending: 0\n+pending_bytes: 0\n+votes: yes\n\
+    +first_index: 1\n+snapshot: 0\n+snapshot_bytes: 0\n+disk_full: no\n+memory_full: no\n\
+    +cluster_version: 9\n+cluster_version_max: 9\n\
+    +peer 2: state=stream match_index=3 next_index=4 last_contact_ms=9 votes=yes\n";
 
 #[test]
 fn a_leader_is_recognized_and_shown() {
@@ -47,11 +49,12 @@ fn a_leader_is_recognized_and_shown() {
 }
 
 #[test]
-fn the_table_shows_a_full_disk_and_full_memory_of_a_server_without_a_list_of_problems() {
+fn the_table_shows_a_full_disk_and_full_memory_before_they_are_listed_as_problems() {
     let healthy = probe_of(&mock_server(LEADER)).status.expect("the mock replies").report;
     let table = |disk_full, memory_full| {
         let report = StatusReport { disk_full, memory_full, ..healthy.clone() };
-        let status = ServerStatus::parse_lines(&report.to_lines()).ok();
+        let lines = [report.to_lines(), StatusDetails::default().to_lines()].concat();
+        let status = ServerStatus::parse_lines(&lines).ok();
         to_table(&[Probe { status, ..Probe::default() }]).concat()
     };
     assert!(table(true, false).contains("DISK FULL"));

@@ -1,6 +1,5 @@
 //! The limits of cluster version 1. They never change: its entries must replay with the same
-//! outcomes, and a member of that version must be able to receive, store and snapshot all that it
-//! is sent.
+//! outcomes.
 
 /// The default of `limits.key_bytes` at version 1.
 pub(crate) const V1_KEY_BYTES_MAX: usize = 1024;

@@ -3,7 +3,8 @@
 //! Code tests a rule by its name, as in `entry.version >= since::DATABASES`, and never names a
 //! version. `tests/tidy` checks that. A command's own version is in its row of the command table.
 //!
-//! The version of a released rule never changes, because old entries must keep their results.
+//! The version of a released rule never changes, because old entries must keep their results. A
+//! rule that decides no result is deleted once every served version has it.
 
 use super::ClusterVersion;
 
@@ -14,33 +15,21 @@ pub(crate) const CONTROL_ENTRIES: ClusterVersion = ClusterVersion::V6;
 /// An entry may hold any [`Proposal`](crate::kv::request::Proposal), and a transaction has a
 /// budget.
 pub(crate) const PROPOSALS: ClusterVersion = ClusterVersion::V6;
-/// An entry may exceed `V1_ENTRY_BYTES_MAX`, and travels in fragments if it exceeds a frame.
-pub(crate) const LARGE_ENTRIES: ClusterVersion = ClusterVersion::V6;
 /// The log holds users, and each write names the revision of its user.
 pub(crate) const USERS: ClusterVersion = ClusterVersion::V6;
 /// The roster records the server in each place.
 pub(crate) const ROSTER: ClusterVersion = ClusterVersion::V6;
 /// Each server id is bound to one data directory.
 pub(crate) const DIRECTORY_IDS: ClusterVersion = ClusterVersion::V6;
-/// The time of day is a replicated clock of its own, and reads wait for overdue keys.
-pub(crate) const TIME_OF_DAY: ClusterVersion = ClusterVersion::V6;
 /// A leader may take a lease for reads.
 pub(crate) const READ_LEASES: ClusterVersion = ClusterVersion::V6;
-/// A peer answers the notices that measure a round trip.
-pub(crate) const PINGS: ClusterVersion = ClusterVersion::V6;
 
 // Version 6: commands.
 
-/// The log holds [calls](crate::kv::request::Call): collections, streams and blocking pops.
-pub(crate) const CALLS: ClusterVersion = ClusterVersion::V6;
 /// There are databases other than 0.
 pub(crate) const DATABASES: ClusterVersion = ClusterVersion::V6;
-/// Scripts run in Lua. Before, only a few known scripts were translated to commands.
+/// The log holds scripts.
 pub(crate) const SCRIPTS: ClusterVersion = ClusterVersion::V6;
-/// Subscriptions and published messages go through the log.
-pub(crate) const CHANNELS: ClusterVersion = ClusterVersion::V6;
-/// Keyspace notifications can be turned on.
-pub(crate) const NOTIFICATIONS: ClusterVersion = ClusterVersion::V6;
 /// A flush takes any number of keys, and leaves no tombstones if there are many.
 pub(crate) const LARGE_FLUSHES: ClusterVersion = ClusterVersion::V6;
 /// Only their budget limits SCAN and KEYS.
@@ -74,12 +63,6 @@ pub(crate) const INDEX_OFFSET: ClusterVersion = ClusterVersion::V7;
 pub(crate) const READ_REPLICAS: ClusterVersion = ClusterVersion::V7;
 /// The roster records that a server was removed, and whether it is being replaced.
 pub(crate) const VACATED_PLACES: ClusterVersion = ClusterVersion::V7;
-/// A snapshot comes with the first entry of the leader's term, to detect a rollback.
-pub(crate) const TERM_START: ClusterVersion = ClusterVersion::V7;
-/// A peer accepts the notice of a Sentinel address.
-pub(crate) const SENTINEL_ADDRESSES: ClusterVersion = ClusterVersion::V7;
-/// A peer answers CLIENT LIST and CLIENT KILL for its own clients.
-pub(crate) const REMOTE_CLIENTS: ClusterVersion = ClusterVersion::V7;
 
 // Version 7: commands.
 

@@ -190,14 +190,10 @@ fn parse_copy(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
             return Err(arguments.unexpected("REPLACE or DB database", option));
         }
     }
-    match database {
-        Some(number) if limits.has_calls() => {
-            let mut words = vec![key, new_key, "DB".into(), number.to_string().into()];
-            words.extend(replace.then(|| "REPLACE".into()));
-            return form(limits, arguments, words);
-        }
-        None | Some(0) => {}
-        Some(_) => return Err(InvalidRequest::DatabaseIndex),
+    if let Some(number) = database {
+        let mut words = vec![key, new_key, "DB".into(), number.to_string().into()];
+        words.extend(replace.then(|| "REPLACE".into()));
+        return form(limits, arguments, words);
     }
     if key == new_key {
         return Err(InvalidRequest::other("source and destination objects are the same"));
@@ -338,8 +334,7 @@ fn parse_flush(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
         Some(word) if !is(word, "ASYNC") && !is(word, "SYNC") => {
             Err(arguments.unexpected("ASYNC or SYNC", word))
         }
-        _ if limits.has_calls() => form(limits, arguments, Vec::new()),
-        _ => Ok(Action::Command(Command::Flush)),
+        _ => form(limits, arguments, Vec::new()),
     }
 }
 

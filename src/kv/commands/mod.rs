@@ -59,7 +59,6 @@ pub(crate) use blocking::{BlockingCall, Demand, Supply};
 pub(crate) use channels::{
     SENTINEL_CHANNELS, SubscriptionEdit, SubscriptionUpdate, is_sentinel_channel,
 };
-pub(crate) use expiry::positive_expiry;
 pub(crate) use keys::sampled_key;
 pub(crate) use leases::{LockAttempt, LockRequest};
 pub(crate) use range::after_prefix;

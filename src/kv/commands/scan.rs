@@ -69,17 +69,13 @@ fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
         }
     }
     match type_name {
-        Some(name) if limits.has_calls() => {
+        Some(name) => {
             let (cursor, count) = (cursor.to_string().into(), count.to_string().into());
             let mut words = vec![cursor, "TYPE".into(), name, "COUNT".into(), count];
             words.extend(pattern.into_iter().flat_map(|pattern| ["MATCH".into(), pattern]));
             form(limits, arguments, words)
         }
-        // All values are strings, so SCAN starts past the last key and finds none.
-        Some(name) if !is(&name, "STRING") => {
-            Ok(Action::Query(Query::Scan { cursor: u64::MAX, pattern, count }))
-        }
-        _ => Ok(Action::Query(Query::Scan { cursor, pattern, count })),
+        None => Ok(Action::Query(Query::Scan { cursor, pattern, count })),
     }
 }
 

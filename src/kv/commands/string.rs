@@ -595,7 +595,7 @@ impl Store {
 /// APPEND key value
 fn parse_append(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
-    let value_bytes_max = created_value_bytes_max(limits);
+    let value_bytes_max = limits.value_bytes as u64;
     Ok(Action::Command(Command::Append { key, value, value_bytes_max }))
 }
 
@@ -605,7 +605,7 @@ fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
     let offset = u64::try_from(arguments.integer()?);
     let offset = offset.map_err(|_negative| InvalidRequest::other("offset is out of range"))?;
     let value = arguments.value(limits)?;
-    let value_bytes_max = created_value_bytes_max(limits);
+    let value_bytes_max = limits.value_bytes as u64;
     Ok(Action::Command(Command::SetRange { key, offset, value, value_bytes_max }))
 }
 
@@ -614,15 +614,6 @@ fn parse_get_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
     let key = arguments.key(limits)?;
     let (start, end) = (arguments.integer()?, arguments.integer()?);
     Ok(Action::Query(Query::GetRange { key, start, end }))
-}
-
-/// The length to which APPEND and SETRANGE may grow a value. Below cluster version 6, every
-/// member must be able to put it in a snapshot.
-fn created_value_bytes_max(limits: ParseLimits) -> u64 {
-    match limits.has_calls() {
-        true => limits.value_bytes as u64,
-        false => limits.value_bytes.min(crate::config::limits::V1_ENTRY_BYTES_MAX) as u64,
-    }
 }
 
 impl Store {
@@ -768,10 +759,7 @@ fn parse_delete_if(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
         return Err(InvalidRequest::other("Invalid condition. Use IFEQ or IFNE"));
     }
     let old = arguments.value(limits)?;
-    match is(option, "IFEQ") && !limits.has_calls() {
-        true => Ok(Action::Command(Command::DeleteIfEqual { key, old })),
-        false => form(limits, arguments, vec![key, option.clone(), old]),
-    }
+    form(limits, arguments, vec![key, option.clone(), old])
 }
 
 impl Store {

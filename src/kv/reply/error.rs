@@ -83,8 +83,8 @@ pub enum InvalidRequest {
         /// The command, or `None` if the state machine detected the error.
         command: Option<&'static str>,
     },
-    /// ERR: a database other than 0, below cluster version 6.
-    #[error("there is only database 0")]
+    /// ERR: a script selects a database that does not exist.
+    #[error("DB index is out of range")]
     DatabaseIndex,
     /// ERR: an invalid SCAN cursor.
     #[error("SCAN: the cursor must be 0 or a cursor returned by SCAN")]
@@ -137,16 +137,6 @@ pub enum InvalidRequest {
     /// NOPERM: admin commands are accepted only from the server's own host.
     #[error("allowed only from the server's own host; connect to localhost, or use docker exec")]
     NotPermitted,
-    /// NOPERM: an unsupported script. The code is not ERR because the PHP client turns that into
-    /// `false`, which a program acquiring a lock would read as "held by someone else".
-    #[error(
-        "{command} supports only the scripts that acquire, extend or release a lock, or add a \
-         missing key, below cluster version 6: upgrade every server; STATUS shows which are left"
-    )]
-    UnknownScript {
-        /// The command that carried the script.
-        command: &'static str,
-    },
     /// WRONGPASS: a wrong password, or a user who is off or does not exist.
     #[error("invalid username-password pair or user is disabled.")]
     Password,

@@ -100,7 +100,7 @@ impl InvalidRequest {
             | InvalidRequest::CreatesTooMuch { .. } => "TOOBIG",
             InvalidRequest::NotInteger | InvalidRequest::Overflow => "NOTINT",
             InvalidRequest::ProtocolVersion => "NOPROTO",
-            InvalidRequest::NotPermitted | InvalidRequest::UnknownScript { .. } => "NOPERM",
+            InvalidRequest::NotPermitted => "NOPERM",
             InvalidRequest::Password => "WRONGPASS",
             InvalidRequest::NoScript => "NOSCRIPT",
             InvalidRequest::Discarded | InvalidRequest::WatchFailed => "EXECABORT",
@@ -138,7 +138,6 @@ impl InvalidRequest {
                 let command = command.map_or("expire".to_owned(), lower);
                 format!("ERR invalid expire time in '{command}' command")
             }
-            InvalidRequest::DatabaseIndex => "ERR DB index is out of range".to_owned(),
             InvalidRequest::Cursor => "ERR invalid cursor".to_owned(),
             InvalidRequest::NotInteger => "ERR value is not an integer or out of range".to_owned(),
             InvalidRequest::Overflow => "ERR increment or decrement would overflow".to_owned(),

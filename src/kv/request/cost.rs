@@ -52,8 +52,6 @@ pub struct Cost {
     pub(crate) bytes: usize,
     /// What it can add to the store, apart from its own text.
     pub(crate) growth: Growth,
-    /// The first cluster version that has all of its commands.
-    pub(crate) since: ClusterVersion,
     /// An estimate of the memory that its execution, its reply or its wait allocates.
     pub(crate) memory_bytes: usize,
     /// The number of values that it makes from stored ones, as SETRANGE does.
@@ -95,7 +93,6 @@ impl Cost {
             Action::Call(call) if call.may_block() => (call.waiting_bytes(), 0, 0),
             Action::Call(_) | Action::Script(_) => (0, 0, 0),
         };
-        let (bytes, growth, since) = (statement.bytes(), action.growth(), action.since());
         let kind = match action {
             Action::Query(_) => WorkKind::NONE,
             _ if action.complexity() <= Complexity::Element => WorkKind::NONE,
@@ -103,9 +100,8 @@ impl Cost {
         };
         let is_renewal = matches!(action, Action::Call(it) if it.subcommand_has(Flag::IsRenewal));
         Cost {
-            bytes,
-            growth,
-            since,
+            bytes: statement.bytes(),
+            growth: action.growth(),
             memory_bytes,
             values_derived,
             values_returned,
@@ -126,7 +122,6 @@ impl AddAssign for Cost {
         self.bytes += other.bytes;
         self.growth += other.growth;
         self.kind |= other.kind;
-        self.since = self.since.max(other.since);
         self.memory_bytes = self.memory_bytes.saturating_add(other.memory_bytes);
         self.values_derived += other.values_derived;
         self.values_returned = self.values_returned.saturating_add(other.values_returned);

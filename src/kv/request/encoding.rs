@@ -146,8 +146,7 @@ pub fn encode(proposal: &Proposal, revision: u64) -> ByteView {
         Proposal::Single(Statement { database: Database::FIRST, action: Action::Command(it) }) => {
             encode_body(revision, &(COMMAND_TAG, it))
         }
-        _ => version_1::encode(proposal, revision)
-            .unwrap_or_else(|| encode_body(revision, &(PROPOSAL_TAG, proposal))),
+        _ => encode_body(revision, &(PROPOSAL_TAG, proposal)),
     }
 }
 
@@ -402,23 +401,15 @@ fn describe_with(bytes: &[u8], show: fn(&dyn Display) -> String) -> Result<Strin
     })
 }
 
-/// The lowest cluster version at which a gateway's command may be in the log.
-pub fn version_needed(command: &ByteView) -> ClusterVersion {
-    match split_revision(command).1 {
-        [CONFIRM_TAG, ..] => return since::CONFIRMING_WRITES,
-        [HOLD_TAG | LIMIT_TAG, ..] => return since::ANNOTATIONS,
-        body @ [PROPOSAL_TAG, ..] => {
-            let proposal = decode_proposal(command, body);
-            let statements = proposal.iter().flat_map(Proposal::statements);
-            return statements.map(|it| it.action.since()).fold(since::PROPOSALS, Ord::max);
-        }
-        _ => {}
-    }
-    let has_users = matches!(command.get(HEADER_BYTES), Some(&(REVISION_TAG | USER_CHANGE_TAG)));
-    // A session measures a write without its header and its revision.
-    let is_too_large = command.len() > crate::config::limits::V1_ENTRY_BYTES_MAX + 1024;
-    let by_size = is_too_large.then_some(since::LARGE_ENTRIES);
-    by_size.max(has_users.then_some(since::USERS)).unwrap_or(ClusterVersion::V1)
+/// The cluster version that the log needs for a gateway's command. `None` if every served version
+/// has the command.
+pub fn version_needed(command: &ByteView) -> Option<ClusterVersion> {
+    let proposal = decode_untagged(command);
+    let statements = proposal.iter().flat_map(Proposal::statements);
+    let confirms = matches!(split_revision(command).1, [CONFIRM_TAG, ..]);
+    let versions =
+        statements.map(|it| it.action.since()).chain(confirms.then_some(since::CONFIRMING_WRITES));
+    versions.max().filter(|version| *version > ClusterVersion::OLDEST_SERVED)
 }
 
 /// The write in a command whose header may not be filled in yet.

@@ -15,7 +15,6 @@ pub mod connection;
 mod half_close;
 mod handle;
 mod ids;
-mod memory_usage;
 pub mod output;
 mod poll_queue;
 mod pollers;

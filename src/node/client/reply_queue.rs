@@ -22,7 +22,7 @@ use crate::node::services::stats::meter::{Arrival, RequestMeter, RequestOutcome}
 use crate::protocol::acl::KeyFilter;
 use crate::protocol::commands::CommandId;
 use crate::protocol::wire::Sink;
-use crate::protocol::{CloseReason, Protocol, UsageStep};
+use crate::protocol::{CloseReason, Protocol};
 use crate::server::gateway::Slot;
 
 /// The places that an idle connection keeps allocated, as part of its fixed cost.
@@ -127,10 +127,6 @@ pub enum Purpose {
     /// WATCH: the session must know what the read has found.
     Watch,
     Exec(Box<ExecNotes>),
-    /// MEMORY USAGE, which is derived from the key's value.
-    MemoryUsage {
-        key_bytes: usize,
-    },
     /// A SCAN or KEYS that must skip the keys that its user cannot read.
     Listing(KeyFilter),
     /// LASTINDEX during a feed, whose reply must follow the changes up to that index.
@@ -150,7 +146,6 @@ pub enum Purpose {
 pub struct ExecNotes {
     /// They guard the next transaction too, if this one is refused.
     pub watches: Vec<(Database, Watch)>,
-    pub usage_steps: Vec<UsageStep>,
 }
 
 /// How much a listener may leave unread.

@@ -51,7 +51,7 @@ impl RuntimeSettings {
         self.generation.fetch_add(1, Release);
     }
 
-    /// The cluster version that this server has applied.
+    /// The cluster version that this server has applied, or `OLDEST_SERVED` if its log has that.
     pub fn version(&self) -> ClusterVersion {
         ClusterVersion(self.version.load(Acquire)).max(ClusterVersion::V1)
     }

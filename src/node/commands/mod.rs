@@ -40,7 +40,7 @@ pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
             if reply.heap_bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
         }
         ServerCommand::Admin(command) => admin::execute(node, client, command),
-        ServerCommand::LearnVersion => version::learn(node),
+        ServerCommand::LearnVersion(needed) => version::learn(node, *needed),
         ServerCommand::Track(options) => tracking::set(node, client, options.as_ref()),
         ServerCommand::Acl(command) => auth::commands::execute(node, client, command),
         ServerCommand::Feed(feed) => feed::commands::subscribe(node, client, feed),

@@ -10,8 +10,6 @@
 //! After a refusal, nothing later in the same pipeline may be executed, and the start can end at
 //! any time. So a pipeline is refused as a whole, once it has paused.
 
-use std::sync::Arc;
-
 use subtle::ConstantTimeEq;
 
 use crate::kv::access::AclCategory::PubSub;
@@ -21,7 +19,6 @@ use crate::kv::commands::is;
 use crate::kv::reply::Reply;
 use crate::kv::users::DEFAULT_USER;
 use crate::node::client::connection::EarlyTraffic;
-use crate::node::ext::scripts::cache::Scripts;
 use crate::node::services::auth::passwords::Digest;
 use crate::protocol::acl::Rights;
 use crate::protocol::session::{Incoming, Step};
@@ -125,8 +122,7 @@ impl EarlySession {
     }
 
     fn session_after_set_up(&self) -> Session {
-        let scripts = Arc::new(Scripts::default());
-        let mut session = Session::new(0, String::new(), Limits::default(), scripts);
+        let mut session = Session::new(0, String::new(), Limits::default());
         session.set_cluster_version(ClusterVersion::LATEST);
         session.set_default_rights(None); // otherwise it would accept any password
         session.push(&self.traffic.set_up);

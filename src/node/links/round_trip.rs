@@ -28,9 +28,8 @@ pub struct RoundTrip {
     unanswered: Option<u64>,
     samples: VecDeque<Duration>,
     best: Duration,
-    /// The pings sent since the peer's last ping or pong. `None` until there has been one on this
-    /// connection, because an older peer sends neither.
-    pings_since_heard: Option<u64>,
+    /// The pings sent on this connection since the peer's last ping or pong.
+    pings_since_heard: u64,
 }
 
 impl RoundTrip {
@@ -42,12 +41,12 @@ impl RoundTrip {
             unanswered: None,
             samples,
             best,
-            pings_since_heard: None,
+            pings_since_heard: 0,
         }
     }
 
     pub fn on_connect(&mut self) {
-        self.pings_since_heard = None;
+        self.pings_since_heard = 0;
     }
 
     /// The ping or pong that is due.
@@ -57,13 +56,14 @@ impl RoundTrip {
         }
         (now >= self.ping_due).then(|| {
             self.ping_due = now + Duration::from_millis(PING_EVERY_MS);
-            self.pings_since_heard = self.pings_since_heard.map(|pings| pings + 1);
+            self.pings_since_heard += 1;
             Notice::Ping { sent_at_us: (now - self.started).as_micros() as u64 }
         })
     }
 
     pub fn on_ping(&mut self, sent_at_us: u64) {
-        (self.unanswered, self.pings_since_heard) = (Some(sent_at_us), Some(0));
+        self.unanswered = Some(sent_at_us);
+        self.pings_since_heard = 0;
     }
 
     pub fn on_pong(&mut self, sent_at_us: u64, now: Instant) {
@@ -72,13 +72,13 @@ impl RoundTrip {
             self.samples.pop_front();
         }
         self.best = self.best.min(self.estimate().unwrap_or(Duration::MAX));
-        self.pings_since_heard = Some(0);
+        self.pings_since_heard = 0;
     }
 
     /// For how long pings have gone unanswered. They are counted, not timed, so that a pause of
     /// this process is not blamed on the peer.
     pub fn silence(&self) -> Duration {
-        Duration::from_millis(self.pings_since_heard.unwrap_or(0).saturating_sub(1) * PING_EVERY_MS)
+        Duration::from_millis(self.pings_since_heard.saturating_sub(1) * PING_EVERY_MS)
     }
 
     /// The shortest of the last samples. The others may have waited behind entries or for a core.
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_peer_that_has_pings_can_be_silent() {
+    fn silence_is_counted_in_unanswered_pings() {
         let start = Instant::now();
         let mut trip = RoundTrip::new(start);
         let ping = |trip: &mut RoundTrip, seconds: [u64; 3]| {
@@ -149,7 +149,7 @@ mod tests {
             }
             trip.silence().as_secs()
         };
-        assert_eq!(ping(&mut trip, [0, 1, 2]), 0);
+        assert_eq!(ping(&mut trip, [0, 1, 2]), 2);
         trip.on_pong(0, start);
         assert_eq!(ping(&mut trip, [3, 4, 500]), 2, "this process was paused");
     }

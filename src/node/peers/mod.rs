@@ -239,7 +239,7 @@ impl PeerHistory for Peers {
     }
 
     fn cluster_versions(&self) -> ClusterVersions {
-        let required = self.server.read(|server| server.required_version());
+        let required = self.server.read(|server| server.version_for_peers());
         ClusterVersions { supported: ClusterVersion::LATEST.0, required: required.0 }
     }
 

@@ -86,8 +86,7 @@ pub fn new_session(node: &Node, id: ClientId, address: SocketAddr, is_relayed: b
         // The console has only lines, even for long values. A line may take twice its size.
         limits.line_bytes = limits.line_bytes.max(limits.request_bytes / 2);
     }
-    let scripts = Arc::clone(&node.scripts.cache);
-    let mut session = Session::new(id.0, address.to_string(), limits, scripts);
+    let mut session = Session::new(id.0, address.to_string(), limits);
     session.set_cluster_version(node.settings.version());
     session
 }

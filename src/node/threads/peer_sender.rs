@@ -11,7 +11,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::config::limits::REMOVAL_NOTICE_EVERY_MS;
-use crate::kv::cluster::since;
 use crate::node::context::Node;
 use crate::node::error::ServeError;
 use crate::node::links::outage::{Outage, is_refusal};
@@ -75,10 +74,8 @@ struct DialHistory {
 }
 
 struct Notices {
-    version: u32,
     removal_due: Instant,
     has_said_goodbye: bool,
-    has_pings: bool,
     is_sentinel_due: bool,
 }
 
@@ -93,13 +90,10 @@ impl PeerSender<'_> {
             let connected_at = Instant::now();
             // Messages may have been lost with the old connection.
             self.server.update(|server| server.link_renewed(self.peer));
-            let peer_has = |feature| self.server.read(|it| it.peer_has(self.peer, feature));
             let mut notices = Notices {
-                version: connection.version,
                 removal_due: connected_at,
                 has_said_goodbye: false,
-                has_pings: peer_has(since::PINGS),
-                is_sentinel_due: peer_has(since::SENTINEL_ADDRESSES),
+                is_sentinel_due: true,
             };
             let is_encrypted = session.is_some();
             link.connection.install(connection.stream, session);
@@ -143,10 +137,7 @@ impl PeerSender<'_> {
                 is_up = finish(&mut link, sent);
             }
         }
-        if is_up
-            && let Some(notice) = self.next_notice(notices)
-            && notices.version >= notice.since_version()
-        {
+        if is_up && let Some(notice) = self.next_notice(notices) {
             let sent = link.send_notice(&notice);
             is_up = finish(&mut link, sent);
         }
@@ -169,11 +160,8 @@ impl PeerSender<'_> {
             let address = self.peers.sentinel_address(self.peers.identity().server);
             return Some(Notice::Sentinel { address });
         }
-        self.removal_notice(notices).or_else(|| self.ping_or_pong(notices))
-    }
-
-    fn ping_or_pong(&self, notices: &Notices) -> Option<Notice> {
-        notices.has_pings.then(|| self.link.round_trip.lock().take_notice(Instant::now()))?
+        let ping_or_pong = || self.link.round_trip.lock().take_notice(Instant::now());
+        self.removal_notice(notices).or_else(ping_or_pong)
     }
 
     fn removal_notice(&self, notices: &mut Notices) -> Option<Notice> {
@@ -187,13 +175,10 @@ impl PeerSender<'_> {
 
     fn next_frame(&self, link: &mut LinkGuard<'_>) -> Option<MessageBatch> {
         let peer = self.peer;
-        let (mut messages, accepts_fragments) = self.server.take(|it| {
-            it.has_messages(peer).then(|| (it.take_outgoing(peer), it.accepts_fragments(peer)))
-        })?;
+        let mut messages =
+            self.server.take(|it| it.has_messages(peer).then(|| it.take_outgoing(peer)))?;
         self.snapshot_files.read_chunks(&mut messages.raft);
-        if accepts_fragments {
-            link.hold_back_large(&mut messages);
-        }
+        link.hold_back_large(&mut messages);
         Some(messages)
     }
 
@@ -210,14 +195,14 @@ impl PeerSender<'_> {
                 Ok((connection, session)) => {
                     history.is_slow = start.elapsed() > CONNECT_TIMEOUT;
                     history.last_address = connection.stream.peer_addr().ok();
-                    let (peer, version) = (self.peer, connection.version);
+                    let peer = self.peer;
                     let run = connection.peer.incarnation;
                     let tls = match (&session, self.peers.security().tls.as_ref()) {
                         (Some(_), _) => " tls=yes",
                         (None, Some(_)) => " tls=no",
                         (None, None) => "",
                     };
-                    log::info!("connected to peer={peer} incarnation={run} version={version}{tls}");
+                    log::info!("connected to peer={peer} incarnation={run}{tls}");
                     self.link.round_trip.lock().on_connect();
                     *self.link.outage.lock() = None;
                     return Some((connection, session));

@@ -9,10 +9,10 @@ use std::cell::Cell;
 use super::denial::Forbidden;
 use super::rights::Rights;
 use crate::kv::bytes::Bytes;
-use crate::kv::request::{Action, Command, Proposal, Statement};
+use crate::kv::request::{Action, Proposal, Statement};
 use crate::kv::rights::{Denied, Target, command_target};
-use crate::protocol::commands::permission::{CommandId, Guard, KeyAccess, Keys};
-use crate::protocol::commands::{Invocation, SessionCommand, writing_commands};
+use crate::protocol::commands::permission::{CommandId, Guard, KeyAccess};
+use crate::protocol::commands::{Invocation, SessionCommand};
 use crate::protocol::types::{ClientRequest, InvalidRequest, ServerCommand};
 
 /// Checks one request while it is parsed, and remembers what was forbidden.
@@ -103,20 +103,8 @@ impl Rights {
         is_queued: bool,
     ) -> Result<(), Forbidden> {
         match action {
-            Action::Command(command) => self.check_write(id, command),
+            Action::Command(command) => self.check_target(id, command_target(command)),
             _ => self.permissions.check_action(id.keys(), action, is_queued).map_err(forbid(id)),
-        }
-    }
-
-    fn check_write(&self, id: CommandId, command: &Command) -> Result<(), Forbidden> {
-        self.check_target(id, command_target(command))?;
-        if !matches!(id.keys(), Keys::Script) {
-            return Ok(());
-        }
-        let ids = writing_commands(command).iter().filter_map(|it| CommandId::find(it.as_bytes()));
-        match ids.clone().any(|id| self.check_command(id).is_ok()) {
-            true => Ok(()),
-            false => Err(Forbidden::Command(ids.clone().next().unwrap_or(id))),
         }
     }
 
@@ -143,7 +131,6 @@ fn request_target(request: &ClientRequest) -> Target<'_> {
             Target::Everything
         }
         ClientRequest::Watch { keys, .. } => Target::Keys(keys),
-        ClientRequest::MemoryUsage { key, .. } => Target::Keys(std::slice::from_ref(key)),
         ClientRequest::Server(ServerCommand::Feed(feed)) => Target::Prefix(&feed.prefix),
         ClientRequest::WaitIndex { .. }
         | ClientRequest::Server(
@@ -151,7 +138,7 @@ fn request_target(request: &ClientRequest) -> Target<'_> {
             | ServerCommand::Admin(_)
             | ServerCommand::Acl(_)
             | ServerCommand::Track(_)
-            | ServerCommand::LearnVersion,
+            | ServerCommand::LearnVersion(_),
         )
         | ClientRequest::Authenticate { .. }
         | ClientRequest::Select(_)

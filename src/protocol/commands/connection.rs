@@ -6,7 +6,6 @@ use super::{
 };
 use crate::config::limits::CONNECTION_NAME_BYTES_MAX;
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::since;
 use crate::kv::commands::{Arguments, CommandRow, Secrets, commands, is};
 use crate::kv::database::Database;
 use crate::kv::users::DEFAULT_USER;
@@ -168,11 +167,8 @@ fn no_op(_: &Context<'_>, _: Arguments<'_>) -> Parsed<Invocation> {
 }
 
 /// SELECT index
-fn select(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
+fn select(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let number = arguments.integer()?;
-    if number != 0 && context.cluster_version < since::DATABASES {
-        return Err(InvalidRequest::DatabaseIndex);
-    }
     Ok(match Database::new(number) {
         Some(database) => Invocation::Session(SessionCommand::Select(database)),
         // As in Redis, this does not abort a transaction.

@@ -7,10 +7,8 @@ use super::server::{admin, introspect};
 use super::{Context, Invocation, Parsed, Server, help};
 use crate::kv::bytes::parse_integer;
 use crate::kv::commands::{Arguments, CommandRow, commands, form, is, sampled_key};
-use crate::kv::database::Database;
 use crate::protocol::types::{
-    AdminCommand, ClientFilter, ClientKind, ClientRequest, Introspection, InvalidRequest, Reply,
-    excerpt,
+    AdminCommand, ClientFilter, ClientKind, Introspection, InvalidRequest, Reply, excerpt,
 };
 
 pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
@@ -85,10 +83,7 @@ fn memory(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocat
     match arguments.subcommand()? {
         "USAGE" => {
             let key = sampled_key(limits, arguments)?;
-            if limits.has_calls() {
-                return Ok(request(form(limits, arguments, vec![words[0].clone(), key])?));
-            }
-            Ok(Invocation::Request(ClientRequest::MemoryUsage { database: Database::FIRST, key }))
+            Ok(request(form(limits, arguments, vec![words[0].clone(), key])?))
         }
         "STATS" => introspect(Introspection::MemoryStats),
         "DOCTOR" => text("This server makes no diagnosis. See MEMORY STATS and INFO memory."),

@@ -55,8 +55,6 @@ pub(super) use self::key_positions::argument_kind;
 pub(super) use self::parse::parse_found;
 pub(crate) use self::parse::{Context, parse};
 pub(super) use self::pubsub::{SubscriptionKind, check_subscription_count};
-pub(super) use self::scripts::writing_commands;
-pub use self::scripts::{ScriptCache, ScriptKind};
 pub(super) use self::settings::set_without_right;
 pub(crate) use self::settings::{FIXED_SETTINGS, IGNORED_SETTINGS};
 pub(crate) use self::topology::{HASH_SLOTS, hash_slot};
@@ -118,11 +116,6 @@ pub(crate) enum SessionCommand {
     Auth(Credentials),
     /// ACL WHOAMI
     WhoAmI,
-    /// SCRIPT LOAD
-    LoadScript {
-        name: String,
-        kind: ScriptKind,
-    },
     /// CLIENT SETNAME
     SetName(Bytes),
     /// CLIENT SETINFO LIB-NAME

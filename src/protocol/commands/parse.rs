@@ -1,7 +1,7 @@
 //! Turns the words of a request into an [`Invocation`], by the row of its command.
 
 use super::permission::Guard;
-use super::{CommandId, Invocation, Parsed, ScriptCache, Server, help, unknown};
+use super::{CommandId, Invocation, Parsed, Server, help, unknown};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::{self, Arguments, Flag, ParseLimits, Subcommand, is};
@@ -13,7 +13,6 @@ use crate::protocol::types::{ClientRequest, InvalidRequest, Limits};
 #[derive(Clone, Copy)]
 pub(crate) struct Context<'a> {
     pub limits: &'a Limits,
-    pub scripts: &'a dyn ScriptCache,
     /// `None` allows everything.
     pub guard: Option<&'a dyn Guard>,
     /// There is a password, or a user besides `default`. An error must then not quote an argument

@@ -7,7 +7,6 @@ pub use super::CommandId;
 use super::Invocation;
 use super::table::ROWS;
 pub(crate) use crate::kv::access::KeyAccess;
-pub(crate) use crate::kv::commands::Keys;
 use crate::protocol::types::InvalidRequest;
 
 /// A set of commands and subcommands: a word for each row of the table, and a bit for each part.

@@ -17,7 +17,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
         help: SUBSCRIBE_HELP;
     "PSUBSCRIBE" "glob [glob ...]", at_least(1),
         Server(|_, a| subscribe(a, SubscriptionKind::Pattern)),
-        [PubSub Slow] [Keyless] + ChangesSubscriptions + OnSentinelPort + SubscribesToPatterns,
+        [PubSub Slow] [Keyless] + ChangesSubscriptions + OnSentinelPort,
         "like SUBSCRIBE, for all channels that match",
         help: SUBSCRIBE_HELP;
     "UNSUBSCRIBE" "[channel ...]", at_least(0),

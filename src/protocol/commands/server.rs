@@ -140,9 +140,7 @@ fn route_of(invocation: &Invocation) -> Route {
     match invocation {
         Invocation::Request(request) => match request {
             ClientRequest::Write(_) => Route::Write,
-            ClientRequest::Read(_)
-            | ClientRequest::Watch { .. }
-            | ClientRequest::MemoryUsage { .. } => Route::Read,
+            ClientRequest::Read(_) | ClientRequest::Watch { .. } => Route::Read,
             ClientRequest::StaleRead(_) => Route::StaleRead,
             ClientRequest::WaitIndex { .. } => Route::AppliedLog,
             ClientRequest::Server(command) => match command {

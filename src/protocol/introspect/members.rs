@@ -28,12 +28,12 @@ pub struct MembersReport {
     /// Whether it knows an entry of the current term to be committed. Unless the report is made
     /// from STATUS, it has also applied one.
     pub committed_in_term: bool,
-    /// Its longest election timeout; `None` if it is too old to report that.
+    /// Its longest election timeout; `None` in a report that is made from STATUS.
     pub election_timeout_ms: Option<u64>,
     /// The voters, the servers that are to join them and the read replicas, in the order of their
     /// places.
     pub members: Vec<MemberReport>,
-    /// The last server of each place that is vacant. Empty below cluster version 6.
+    /// The last server of each place that is vacant.
     pub removed: Vec<u32>,
     /// Those of them that were removed to be replaced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -100,7 +100,7 @@ impl MemberState {
 }
 
 impl MembersReport {
-    /// What STATUS tells about the members, which is all that an older server reports.
+    /// What STATUS tells about the members.
     pub fn from_status(status: &StatusReport, details: &StatusDetails) -> MembersReport {
         let member = |id: u32, state| {
             let peer = status.peers.iter().find(|peer| peer.id == id);

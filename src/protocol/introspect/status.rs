@@ -2,8 +2,7 @@
 //!
 //! [`StatusReport::to_lines`] produces the `key: value` lines of the reply, and
 //! [`StatusReport::parse_lines`] parses them, so `raft-server status` needs no port or format of
-//! its own. The format is compatible across versions: an unknown key is skipped, and a line that an
-//! older server omits defaults to the value that is true for that server.
+//! its own. The format is compatible across versions: an unknown key is skipped.
 //!
 //! As JSON (`raft-server status --json ADDRESS`) a report is one object:
 //!
@@ -249,7 +248,7 @@ impl PeerReport {
         };
         Some(PeerReport {
             id: id.parse().ok()?,
-            votes: field("votes").is_none_or(|word| word == "yes"), // older servers omit it
+            votes: field("votes")? == "yes",
             match_index: number_or_dash(field("match_index")?)?,
             next_index: number_or_dash(field("next_index")?)?,
             last_contact_ms: number_or_dash(field("last_contact_ms")?)?,

@@ -5,7 +5,6 @@
 //! later step computes any of this again. A read or write of an ordinary session then goes
 //! straight to the caller. Every other request takes the way through `dispatch`.
 
-use super::queueing::QueuedScripts;
 use super::{Session, Step};
 use crate::kv::access::AclCategory;
 use crate::kv::bytes::Bytes;
@@ -132,9 +131,7 @@ impl Session {
             self.check_name(*envelope)?;
         }
         let parsed = match self.login.is_restricted {
-            false => {
-                commands::parse_found(envelope.command, words, &self.context(&QueuedScripts(self)))
-            }
+            false => commands::parse_found(envelope.command, words, &self.context()),
             true => self.parse_within_rights(*envelope, words),
         };
         let (id, mut invocation) = parsed.inspect_err(|it| self.note_parse_error(*envelope, it))?;
@@ -177,13 +174,12 @@ impl Session {
     }
 
     /// The context for parsing without a check of rights.
-    pub(super) fn context<'a>(&'a self, scripts: &'a dyn commands::ScriptCache) -> Context<'a> {
+    pub(super) fn context(&self) -> Context<'_> {
         Context {
             limits: &self.limits,
-            scripts,
             guard: None,
             has_users: self.login.has_users,
-            cluster_version: self.cluster_version,
+            cluster_version: self.parsing_version(),
         }
     }
 

@@ -2,7 +2,6 @@
 //! requests, and any command while the session is in a special state.
 
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::since;
 use crate::kv::commands::Flag;
 use crate::kv::database::Database;
 use crate::kv::reply::{integer, text};
@@ -40,10 +39,7 @@ impl Session {
         }
         if self.select_failed && envelope.has(Flag::FlushesDatabase) {
             let text = "FLUSHDB is refused because the last SELECT failed; send SELECT again";
-            return Err(match self.has_databases() {
-                true => InvalidRequest::other(text),
-                false => InvalidRequest::DatabaseIndex,
-            });
+            return Err(InvalidRequest::other(text));
         }
         Ok(())
     }
@@ -51,12 +47,8 @@ impl Session {
     /// Remembers a failed SELECT that Redis would have accepted.
     pub(super) fn note_parse_error(&mut self, envelope: Envelope, error: &InvalidRequest) {
         if envelope.has(Flag::SelectsDatabase) {
-            self.select_failed |= !self.has_databases() || error.is_no_permission();
+            self.select_failed |= error.is_no_permission();
         }
-    }
-
-    fn has_databases(&self) -> bool {
-        self.cluster_version >= since::DATABASES
     }
 
     /// Refuses a command that a feed or a subscription does not allow.
@@ -220,10 +212,6 @@ impl Session {
             SessionCommand::WhoAmI => {
                 self.rights().map_or(Reply::Nothing, |rights| Reply::Value(rights.name().clone()))
             }
-            SessionCommand::LoadScript { name, kind } => {
-                self.scripts.remember(name.clone(), kind);
-                Reply::Value(name.into())
-            }
             SessionCommand::SetName(name) => {
                 self.name = name;
                 Reply::Ok
@@ -290,7 +278,7 @@ impl Session {
         self.name = name.unwrap_or_else(|| self.name.clone());
         let mut fields = vec![
             [text("server"), text("raft-server")],
-            [text("version"), text(self.cluster_version.redis_version().text)],
+            [text("version"), text(self.parsing_version().redis_version().text)],
             [text("proto"), Reply::Integer(self.protocol(framing).number())],
             [text("id"), integer(self.client_id)],
             [text("mode"), text(self.mode.name())],

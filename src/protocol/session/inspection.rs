@@ -1,12 +1,9 @@
-//! What a session contributes to CLIENT LIST, SLOWLOG, MONITOR and MEMORY USAGE.
+//! What a session contributes to CLIENT LIST, SLOWLOG and MONITOR.
 
-use super::{Session, Step};
+use super::Session;
 use crate::kv::bytes::Bytes;
-use crate::kv::commands::Flag;
 use crate::kv::database::Database;
-use crate::kv::request::{Action, Query, Statement};
-use crate::protocol::commands::CommandId;
-use crate::protocol::types::{InvalidRequest, Reply, TrackingMode};
+use crate::protocol::types::{Reply, TrackingMode};
 use crate::protocol::wire::{InputBuffer, Protocol};
 
 /// The part of a session that only those commands use.
@@ -18,17 +15,6 @@ pub(super) struct Inspection {
     /// CLIENT NO-EVICT and CLIENT NO-TOUCH, which change nothing but the flags.
     pub(super) is_no_evict: bool,
     pub(super) is_no_touch: bool,
-    /// Those of the last EXEC.
-    usage_steps: Vec<UsageStep>,
-}
-
-/// A MEMORY USAGE in a transaction. It is queued as an EXISTS and a STRLEN, which every version of
-/// the state machine can execute, and the caller makes one reply of their two outcomes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct UsageStep {
-    /// The position of the STRLEN among the statements.
-    pub position: usize,
-    pub key_bytes: usize,
 }
 
 /// A session as CLIENT LIST shows it.
@@ -95,11 +81,6 @@ impl Session {
         &self.peer
     }
 
-    /// The MEMORY USAGE commands in the EXEC that `next` has just returned.
-    pub(crate) fn take_usage_steps(&mut self) -> Vec<UsageStep> {
-        std::mem::take(&mut self.inspection.usage_steps)
-    }
-
     pub(super) fn set_library_name(&mut self, name: Bytes) -> Reply {
         self.inspection.library_name = name;
         Reply::Ok
@@ -118,36 +99,5 @@ impl Session {
     pub(super) fn set_no_touch(&mut self, is_on: bool) -> Reply {
         self.inspection.is_no_touch = is_on;
         Reply::Ok
-    }
-
-    /// MEMORY USAGE after MULTI.
-    pub(super) fn queue_usage(
-        &mut self,
-        id: CommandId,
-        database: Database,
-        key: Bytes,
-    ) -> Result<Step, InvalidRequest> {
-        for query in [Query::Exists { keys: vec![key.clone()] }, Query::Length { key }] {
-            let statement = Statement { database, action: Action::Query(query) };
-            self.transaction.queue(id, statement, &self.limits)?;
-        }
-        Ok(Step::Reply(Reply::Text("QUEUED")))
-    }
-
-    /// How many of them precede this position.
-    pub(super) fn usage_steps_before(&self, position: usize) -> usize {
-        self.inspection.usage_steps.partition_point(|step| step.position < position)
-    }
-
-    /// Call it before EXEC takes the queue.
-    pub(super) fn find_usage_steps(&mut self) {
-        let steps = self.transaction.queued().enumerate();
-        let usages = steps.filter_map(|(position, (id, statement))| match &statement.action {
-            Action::Query(Query::Length { key }) if id.has(Flag::ReportsMemory) => {
-                Some(UsageStep { position, key_bytes: key.len() })
-            }
-            _ => None,
-        });
-        self.inspection.usage_steps = usages.collect();
     }
 }

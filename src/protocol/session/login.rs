@@ -6,16 +6,15 @@
 use std::sync::Arc;
 
 use super::admit::Envelope;
-use super::queueing::QueuedScripts;
 use super::{Session, Step};
 use crate::config::limits::{UNAUTHENTICATED_ARGUMENTS_MAX, UNAUTHENTICATED_REQUEST_BYTES_MAX};
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::Flag;
 use crate::kv::users::{DEFAULT_USER, Users};
 use crate::protocol::acl::{Checker, Denial, Forbidden, Rights};
+use crate::protocol::commands::ReplyMode;
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::commands::{self, Context, Credentials, Hello, Invocation};
-use crate::protocol::commands::{ReplyMode, ScriptCache, ScriptKind};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Limits, Reply, Secret};
 use crate::protocol::wire::{Framing, Protocol};
 
@@ -148,8 +147,8 @@ impl Session {
         if arguments.is_empty() {
             return Reply::err("ACL DRYRUN takes a user and a command");
         }
-        let (checker, scripts) = (Checker::new(&rights, false), &ReadOnlyCache(&*self.scripts));
-        let context = Context { guard: Some(&checker), has_users: true, ..self.context(scripts) };
+        let checker = Checker::new(&rights, false);
+        let context = Context { guard: Some(&checker), has_users: true, ..self.context() };
         let parsed = commands::parse(&arguments, &context);
         match checker.into_forbidden() {
             Some(forbidden) => Reply::Value(forbidden.explain(user).into()),
@@ -170,8 +169,7 @@ impl Session {
     ) -> Result<(CommandId, Invocation), InvalidRequest> {
         let rights = self.login.restrictions().expect("the user is restricted");
         let checker = Checker::new(rights, self.transaction.is_open());
-        let scripts = QueuedScripts(self);
-        let context = Context { guard: Some(&checker), ..self.context(&scripts) };
+        let context = Context { guard: Some(&checker), ..self.context() };
         let parsed = commands::parse_found(envelope.command, words, &context);
         let Some(forbidden) = checker.into_forbidden() else { return parsed };
         if !self.transaction.is_open()
@@ -259,17 +257,5 @@ fn unauthenticated(limits: &Limits) -> Limits {
         request_bytes: bytes,
         arguments: UNAUTHENTICATED_ARGUMENTS_MAX,
         ..limits.clone()
-    }
-}
-
-/// Keeps a dry run of EVAL from caching its script.
-#[derive(Debug)]
-pub(super) struct ReadOnlyCache<'a>(pub(super) &'a dyn ScriptCache);
-
-impl ScriptCache for ReadOnlyCache<'_> {
-    fn remember(&self, _: String, _: ScriptKind) {}
-
-    fn recall(&self, name: &str) -> Option<ScriptKind> {
-        self.0.recall(name)
     }
 }

@@ -21,13 +21,11 @@ mod tracking;
 mod transaction;
 mod version;
 
-use std::sync::Arc;
-
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::request::Watch;
-use crate::protocol::commands::{self, AclCategory, CommandId, ReplyMode, ScriptCache};
+use crate::protocol::commands::{self, AclCategory, CommandId, ReplyMode};
 use crate::protocol::types::{ClientRequest, Limits, Reply};
 use crate::protocol::wire::parser::{Decoded, DecodedKind};
 use crate::protocol::wire::{CloseReason, Framing, Parser};
@@ -36,7 +34,7 @@ use admit::Envelope;
 pub use admit::Incoming;
 pub(crate) use dispatch::OUT_OF_MEMORY;
 use inspection::Inspection;
-pub(crate) use inspection::{SessionReport, UsageStep};
+pub(crate) use inspection::SessionReport;
 use login::Login;
 pub(crate) use queueing::LocalSteps;
 use sentinel::Mode;
@@ -54,7 +52,6 @@ const PEAK_STEP_BYTES: [usize; 3] = [1 << 20, 4 << 20, 16 << 20];
 pub struct Session {
     parser: Parser,
     limits: Limits,
-    scripts: Arc<dyn ScriptCache>,
     client_id: u64,
     /// The client's address, for display only.
     peer: String,
@@ -109,24 +106,18 @@ pub enum Step {
 }
 
 impl Session {
-    /// Creates the session for a new connection. All sessions of a server share `scripts`.
-    pub fn new(
-        client_id: u64,
-        peer: String,
-        limits: Limits,
-        scripts: Arc<dyn ScriptCache>,
-    ) -> Session {
+    /// Creates the session for a new connection.
+    pub fn new(client_id: u64, peer: String, limits: Limits) -> Session {
         Session {
             parser: Parser::new(limits.clone()).classifying(commands::argument_kind),
             limits,
-            scripts,
             client_id,
             peer,
             version: 1,
             name: Bytes::default(),
             login: Login::new(),
             database: Database::FIRST,
-            cluster_version: ClusterVersion::V1,
+            cluster_version: ClusterVersion::OLDEST_SERVED,
             held: None,
             transaction: Transaction::default(),
             local_steps: None,
@@ -182,8 +173,10 @@ impl Session {
         };
         observe(&words);
         let envelope = Envelope::new(&words[0], framing, bytes);
-        if !self.is_ordinary && self.may_be_outdated_for(&words) {
-            return Some(self.hold(envelope, words));
+        if !self.is_ordinary
+            && let Some(version) = self.version_to_learn(&words)
+        {
+            return Some(self.hold(envelope, words, version));
         }
         let incoming = self.admit(envelope, &words);
         self.parser.recycle(words);

@@ -11,7 +11,7 @@ use super::transaction::LocalStep;
 use super::{Session, Step};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Query, Statement};
-use crate::protocol::commands::{CommandId, Invocation, ScriptCache, ScriptKind, SessionCommand};
+use crate::protocol::commands::{CommandId, Invocation, SessionCommand};
 use crate::protocol::types::{ClientRequest, Introspection, InvalidRequest, Reply, ServerCommand};
 use crate::protocol::wire::Framing;
 
@@ -37,9 +37,6 @@ impl Session {
             Invocation::Request(
                 ClientRequest::Write(Proposal::Single(statement)) | ClientRequest::Read(statement),
             ) => statement,
-            Invocation::Request(ClientRequest::MemoryUsage { database, key }) => {
-                return self.queue_usage(id, database, key);
-            }
             Invocation::Session(Ping { message }) => keyless(Query::Echo { message }),
             Invocation::Session(Echo { message }) => {
                 keyless(Query::Echo { message: Some(message) })
@@ -63,15 +60,10 @@ impl Session {
 
     /// EXEC
     pub(super) fn exec(&mut self, framing: Framing) -> Result<Step, InvalidRequest> {
-        self.find_usage_steps();
         self.check_transaction(framing)?;
-        let Some((proposal, mut steps)) = self.transaction.take()? else {
+        let Some((proposal, steps)) = self.transaction.take()? else {
             return Ok(Step::Reply(Reply::List(Vec::new())));
         };
-        // A MEMORY USAGE takes two places in the entry, and one in the reply.
-        for step in &mut steps {
-            step.position -= self.usage_steps_before(step.position);
-        }
         self.local_steps = (!steps.is_empty()).then(|| LocalSteps { steps: steps.into(), framing });
         Ok(Step::Execute(ClientRequest::Write(proposal)))
     }
@@ -104,25 +96,11 @@ impl Session {
     }
 }
 
-/// The script cache as a command in a transaction sees it, including the queued SCRIPT LOADs.
-#[derive(Debug)]
-pub(super) struct QueuedScripts<'a>(pub(super) &'a Session);
-
-impl ScriptCache for QueuedScripts<'_> {
-    fn remember(&self, name: String, kind: ScriptKind) {
-        self.0.scripts.remember(name, kind);
-    }
-
-    fn recall(&self, name: &str) -> Option<ScriptKind> {
-        self.0.scripts.recall(name).or_else(|| self.0.transaction.queued_script(name))
-    }
-}
-
 /// Those that are left out block, act on the cluster, or change the user or the form of replies.
 pub(crate) fn is_local_step(invocation: &Invocation) -> bool {
     use SessionCommand::{GetName, Help, Id, Info, Select, SetLibraryName, SetLibraryVersion};
     use SessionCommand::{GetRedirect, SetNoEvict, SetNoTouch, TrackingInfo};
-    use SessionCommand::{LoadScript, SetName, WhoAmI};
+    use SessionCommand::{SetName, WhoAmI};
     match invocation {
         Invocation::Reply(_) => true,
         Invocation::Session(command) => matches!(
@@ -139,7 +117,6 @@ pub(crate) fn is_local_step(invocation: &Invocation) -> bool {
                 | Id
                 | Info
                 | WhoAmI
-                | LoadScript { .. }
                 | Help { .. }
         ),
         Invocation::Request(ClientRequest::Server(command)) => command.is_queueable(),

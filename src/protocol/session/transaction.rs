@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Query, Statement, Watch};
-use crate::protocol::commands::SessionCommand::{LoadScript, Select};
+use crate::protocol::commands::Invocation;
+use crate::protocol::commands::SessionCommand::Select;
 use crate::protocol::commands::permission::CommandId;
-use crate::protocol::commands::{Invocation, ScriptKind};
 use crate::protocol::types::{InvalidRequest, Limits, TransactionError};
 
 /// Memory overhead of a queued command or a watched key.
@@ -61,8 +61,6 @@ struct Queue {
     /// The command behind each statement, whose rights EXEC checks again.
     commands: Vec<CommandId>,
     local_steps: Vec<LocalStep>,
-    /// The scripts that those will load, by their SHA-1.
-    scripts: BTreeMap<String, ScriptKind>,
     /// That of the last SELECT in the queue.
     database: Option<Database>,
     bytes: usize,
@@ -144,12 +142,8 @@ impl Transaction {
         limits: &Limits,
     ) -> Result<(), InvalidRequest> {
         if let Some(queue) = self.queue.as_mut().filter(|queue| !queue.poisoned) {
-            match &invocation {
-                Invocation::Session(Select(database)) => queue.database = Some(*database),
-                Invocation::Session(LoadScript { name, kind }) => {
-                    queue.scripts.insert(name.clone(), *kind);
-                }
-                _ => {}
+            if let Invocation::Session(Select(database)) = &invocation {
+                queue.database = Some(*database);
             }
             queue.bytes += size_of::<LocalStep>() + bytes;
             queue.local_steps.push(LocalStep { position: queue.statements.len(), invocation });
@@ -161,11 +155,6 @@ impl Transaction {
     /// The database that a queued SELECT has chosen for the commands after it.
     pub fn database(&self) -> Option<Database> {
         self.queue.as_ref()?.database
-    }
-
-    /// The script with this SHA-1, if a SCRIPT LOAD of it is queued.
-    pub fn queued_script(&self, name: &str) -> Option<ScriptKind> {
-        self.queue.as_ref()?.scripts.get(name).copied()
     }
 
     /// The queued statements, each with its command.
@@ -289,13 +278,6 @@ impl Transaction {
         let restored = self.restored.iter().map(|(_, watch)| watch.key.len() + OVERHEAD_BYTES);
         let unread = self.pending_keys.iter().chain(&self.unread_keys).map(watched_key_bytes);
         self.other_keys_bytes = unread.chain(restored).sum();
-    }
-
-    /// The size of the queued commands and the watched keys, which encoding does not exceed by more
-    /// than a header.
-    pub fn entry_bytes(&self) -> usize {
-        let queued_bytes = self.queue.as_ref().map_or(0, |queue| queue.bytes);
-        queued_bytes + self.other_keys_bytes + self.watched_bytes
     }
 
     /// The most that will be held at EXEC, in bytes.

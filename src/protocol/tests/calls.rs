@@ -2,11 +2,8 @@
 
 use crate::kv::cluster::ClusterVersion;
 use crate::protocol::Limits;
-use crate::protocol::session::Step;
-use crate::protocol::types::ClientRequest;
 
-use super::server::{Server, array, next_request, replies};
-use crate::kv::request::encoding;
+use super::server::{Server, array, replies};
 
 fn resp(line: &str) -> Vec<u8> {
     array(&line.split(' ').collect::<Vec<_>>())
@@ -38,7 +35,7 @@ fn every_shape_has_its_form_in_each_protocol() {
         ("GET h", wrong, wrong, wrong),
         ("MULTI,HLEN s,EXEC", &in_list, &in_list, &in_list),
     ];
-    let mut server = Server::upgraded();
+    let mut server = Server::default();
     server.call("ZADD z 1.5 m\nSADD s <set>\nHSET h f v\nRPUSH l <double> 1\n");
     for (commands, lines, resp2, resp3) in cases {
         for (version, expected) in [(1, lines), (2, resp2), (3, resp3)] {
@@ -53,7 +50,7 @@ fn every_shape_has_its_form_in_each_protocol() {
 
 #[test]
 fn an_error_of_a_call_has_the_code_of_its_kind() {
-    let mut server = Server::upgraded();
+    let mut server = Server::default();
     expect(&mut server, &[("LRANGE l a b", "-NOTINT "), ("LSET l 0 x", "-ERR no such key")]);
     let not_integer = "-ERR value is not an integer or out of range\r\n";
     assert_eq!(server.call(resp("LRANGE l a b")), not_integer);
@@ -64,7 +61,7 @@ fn every_kind_of_request_goes_to_the_selected_database() {
     let script = "\"if redis.call('get',KEYS[1])==ARGV[1] then return redis.call('del',KEYS[1]) \
                   else return 0 end\"";
     expect(
-        &mut Server::upgraded(),
+        &mut Server::default(),
         &[
             ("SET k zero\nSELECT 9\nGET k\nSET k nine\nGET k STALE", "+OK +OK _ +OK +nine"),
             ("ONCE me 1 RPUSH l a\nONCE me 1 RPUSH l a\nONCE me 2 INCR n", ":1 :1 :1"),
@@ -79,81 +76,8 @@ fn every_kind_of_request_goes_to_the_selected_database() {
 }
 
 #[test]
-fn database_0_and_older_commands_need_no_new_kind_of_entry() {
-    let mut session = Server::default().session;
-    session.set_cluster_version(ClusterVersion::V6);
-    session.push(b"SET k v\nONCE me 1 INCR n\nMULTI\nGET k\nSELECT 0\nEXEC\n");
-    let steps: Vec<Step> =
-        std::iter::from_fn(|| next_request(&mut session)).map(|it| it.step).collect();
-    let is_write = |step: &&Step| {
-        matches!(step, Step::Execute(ClientRequest::Write(it))
-            if encoding::version_needed(&encoding::encode(it, 0)) == ClusterVersion::V1)
-    };
-    assert_eq!(steps.iter().filter(is_write).count(), 3, "{steps:?}");
-}
-
-#[test]
-fn below_version_9_no_command_on_functions_leaves_the_session() {
-    let mut server = Server::default();
-    for line in ["FCALL f 0", "FCALL_RO f 0", "FUNCTION LOAD x", "FUNCTION STATS", "FUNCTION DUMP"]
-    {
-        let name = line.split(' ').next().expect("a name");
-        expect(&mut server, &[(line, &format!("-ERR this {name} needs cluster version 9"))]);
-    }
-}
-
-#[test]
-fn below_version_6_no_call_and_no_other_database_leaves_the_session() {
-    let mut server = Server::default();
-    let upgrade = |name: &str| format!("-ERR this {name} needs cluster version 6");
-    expect(
-        &mut server,
-        &[
-            ("HSET h f v", &upgrade("HSET")),
-            ("HGET h f", &upgrade("HGET")),
-            ("SET k v IFNE w", &upgrade("SET")),
-            ("ONCE me 1 RPUSH l a", &upgrade("ONCE")),
-            ("MULTI\nSADD s a", &format!("+OK {}", upgrade("SADD"))),
-            ("EXEC", "-EXECABORT"),
-            ("SELECT 1", "-ERR there is only database 0"),
-            ("FLUSHDB", "-ERR there is only database 0"),
-        ],
-    );
-    assert_eq!(server.machine.applied_index(), 0);
-    server.upgrade();
-    let guarded = "-ERR FLUSHDB is refused because the last SELECT failed";
-    expect(&mut server, &[("FLUSHDB", guarded), ("SELECT 1\nFLUSHDB", "+OK +OK")]);
-}
-
-#[test]
-fn below_version_9_the_geo_commands_msetex_and_delifeq_are_refused() {
-    let mut server = Server::default();
-    server.session.set_cluster_version(ClusterVersion::V8);
-    for line in
-        ["GEOADD k 1 2 m", "GEOPOS k m", "GEORADIUS k 1 2 3 m", "MSETEX 1 k v", "DELIFEQ k v"]
-    {
-        let reply = server.call(format!("{line}\n"));
-        assert!(
-            reply.starts_with("-ERR this ") && reply.contains("needs cluster version 9"),
-            "{reply}"
-        );
-    }
-    assert_eq!(server.machine.applied_index(), 0);
-}
-
-#[test]
-fn below_version_6_no_write_is_too_large_for_an_older_server() {
-    let mut server = Server::with_limits(Limits::default());
-    for line in ["SETRANGE k 16000000 x\n", "ONCE me 1 SETRANGE k 16000000 x\n"] {
-        let reply = server.call(line);
-        assert!(reply.starts_with("-TOOBIG") && reply.contains("cluster version 6"), "{reply}");
-    }
-}
-
-#[test]
 fn the_limit_on_keys_applies_to_every_key_of_a_call_and_to_nothing_else() {
     let mut server = Server::with_limits(Limits { key_bytes: 4, ..Limits::default() });
-    server.upgrade();
     for (line, is_refused) in [
         ("HSET longer f v", true),
         ("ZUNIONSTORE d 2 a longer", true),
@@ -169,22 +93,31 @@ fn the_limit_on_keys_applies_to_every_key_of_a_call_and_to_nothing_else() {
 }
 
 #[test]
-fn version_9_brings_field_deadlines_and_reports_redis_7_4() {
-    let lines = "HEXPIRE h 1,HPEXPIRE h 1,HEXPIREAT h 1,HPEXPIREAT h 1,HTTL h,HPTTL h,\
-        HEXPIRETIME h,HPEXPIRETIME h,HPERSIST h,HGETDEL h,HGETEX h,HSETEX h";
+fn below_the_served_versions_no_write_leaves_the_session() {
     let mut server = Server::default();
-    for (version, redis) in [(8, "7.2.0"), (9, "7.4.0")] {
-        server.upgrade_to(ClusterVersion(version));
-        for line in lines.split(',') {
-            let value = if line.starts_with("HSETEX") { "v" } else { "" };
-            let reply = server.call(format!("{line} FIELDS 1 f {value}\n"));
-            assert_eq!(reply.contains("needs cluster version 9"), version < 9, "{line}: {reply}");
-            assert_eq!(reply.starts_with('-'), version < 9, "{line}: {reply}");
-        }
-        let hello = server.call("HELLO\n");
-        assert!(hello.contains(&format!("+server\n+raft-server\n+version\n+{redis}\n")), "{hello}");
-        assert!(server.call("LOLWUT\n").contains(redis));
-    }
+    server.session.set_cluster_version(ClusterVersion::V8);
+    let refusal = |name: &str| format!("-ERR this {name} needs cluster version 9");
+    expect(
+        &mut server,
+        &[
+            ("SET k v", &refusal("SET")),
+            ("ONCE me 1 RPUSH l a", &refusal("ONCE")),
+            ("HTTL h FIELDS 1 f", &refusal("HTTL")),
+            ("SELECT 1\nGET k", "+OK _"),
+            ("MULTI\nSADD s a\nEXEC", &format!("+OK +QUEUED {}", refusal("EXEC"))),
+            ("DISCARD", "-ERR DISCARD"),
+        ],
+    );
+    assert_eq!(server.machine.applied_index(), 0);
+}
+
+#[test]
+fn the_server_reports_redis_7_4_before_it_has_a_cluster_version() {
+    let mut server = Server::default();
+    server.session.set_cluster_version(ClusterVersion::V1);
+    let hello = server.call("HELLO\n");
+    assert!(hello.contains("+server\n+raft-server\n+version\n+7.4.0\n"), "{hello}");
+    assert!(server.call("LOLWUT\n").contains("7.4.0"));
 }
 
 #[test]

@@ -173,7 +173,7 @@ const INVALID_REQUESTS: &[(&str, &str, &str)] = &[
     ("SCAN -1", "ERR SCAN: the cursor must be 0 or a cursor", "ERR invalid cursor"),
     ("SCAN 0 COUNT 0", "ERR SCAN: COUNT takes a positive number", SYNTAX),
     ("SCAN 0 MATCH", "ERR SCAN: expected MATCH glob, COUNT n or TYPE type, got MATCH", SYNTAX),
-    ("SELECT 1", "ERR there is only database 0", "ERR DB index is out of range"),
+    ("SELECT 16", "ERR DB index is out of range", "ERR DB index is out of range"),
     ("SELECT x", NOTINT, INTEGER),
     ("EXEC", "ERR EXEC without MULTI; start a transaction with MULTI", "ERR EXEC without MULTI"),
     (

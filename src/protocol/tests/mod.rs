@@ -9,7 +9,6 @@ mod oversized;
 mod resp;
 mod rights;
 mod saved_files;
-mod scripts;
 mod server;
 mod session;
 mod subscriptions;

@@ -1,6 +1,5 @@
 //! S88: an oversized request is refused from its headers, before its body has been sent.
 
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::rdb::{Value, encode_dump};
 use crate::protocol::Limits;
 
@@ -93,17 +92,14 @@ fn from_version_8_a_payload_is_limited_like_a_request_and_its_strings_like_value
     };
     let copy = "return redis.call('RESTORE', 'copy', 0, redis.call('DUMP', 'list'))";
     let mut server = Server::with_limits(limits);
-    for (version, expected) in [(ClusterVersion::V7, "value_bytes"), (ClusterVersion::V8, "+OK")] {
-        server.upgrade_to(version);
-        for _ in 0..3 {
-            assert!(call(&mut server, "RPUSH list", &[b'x'; 600]).starts_with(':'));
-        }
-        let in_script = server.call(array(&["EVAL", copy, "0"]));
-        let sent = ["RESTORE a 0", "ONCE client 1 restore b 0"];
-        let replies = sent.map(|start| call(&mut server, start, &list(3, 1000)));
-        for reply in replies.iter().chain([&in_script]) {
-            assert!(reply.contains(expected), "{version:?}: {reply}");
-        }
+    for _ in 0..3 {
+        assert!(call(&mut server, "RPUSH list", &[b'x'; 600]).starts_with(':'));
+    }
+    let in_script = server.call(array(&["EVAL", copy, "0"]));
+    let sent = ["RESTORE a 0", "ONCE client 1 restore b 0"];
+    let replies = sent.map(|start| call(&mut server, start, &list(3, 1000)));
+    for reply in replies.iter().chain([&in_script]) {
+        assert!(reply.contains("+OK"), "{reply}");
     }
     for (start, last, setting) in [
         ("RESTORE c 0", list(5, 1000), "request_bytes"),
@@ -114,26 +110,4 @@ fn from_version_8_a_payload_is_limited_like_a_request_and_its_strings_like_value
         let reply = call(&mut server, start, &last);
         assert!(reply.starts_with("-TOOBIG") && reply.contains(setting), "{start}: {reply}");
     }
-}
-
-/// Such a server accepts frames and snapshot items of 16 MiB, and no more.
-#[test]
-fn nothing_too_large_for_a_member_of_version_1_is_proposed() {
-    let mut server = Server::with_limits(Limits::default());
-    let mut call = |words: &[&str]| {
-        server.receive(&array(words));
-        String::from_utf8_lossy(&std::mem::take(&mut server.output)).into_owned()
-    };
-    let (half, last_offset) = ("x".repeat(8 << 20), ((15 << 20) - 1).to_string());
-    let refusal = "-TOOBIG a write of more than 15728640 bytes needs cluster version 6";
-    assert!(call(&["MSET", "a", &half, "b", &half]).starts_with(refusal));
-    assert!(call(&["SETRANGE", "a", &last_offset, "xx"]).starts_with(refusal));
-    assert_eq!(call(&["MULTI"]), "+OK\r\n");
-    assert_eq!([call(&["SET", "a", &half]), call(&["SET", "b", &half])], ["+QUEUED\r\n"; 2]);
-    assert!(call(&["EXEC"]).starts_with(refusal));
-    assert_eq!(call(&["DBSIZE"]), ":0\r\n");
-
-    assert_eq!(call(&["SETRANGE", "a", &last_offset, "x"]), ":15728640\r\n");
-    let reply = call(&["APPEND", "a", "x"]);
-    assert!(reply.starts_with("-TOOBIG") && reply.contains("cluster version below 6"), "{reply}");
 }

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 
 use super::server::{
     ARGUMENTS_MAX, KEY_BYTES_MAX, REQUEST_BYTES_MAX, Server, VALUE_BYTES_MAX, array, next_request,
-    replies, scripts, words,
+    replies, words,
 };
 
 /// On one connection, a line gets a line back and an array gets RESP.
@@ -36,14 +36,14 @@ fn each_request_is_answered_in_its_own_protocol() {
 fn hello_also_selects_the_protocol_for_lines() {
     let typed = "HELLO 3\nGET absent\nSTATUS\nHELLO 2\nGET absent\nHELLO 1\nGET absent\n";
     let reply = replies(typed);
-    let expected = "%7\r\n$6\r\nserver\r\n$11\r\nraft-server\r\n$7\r\nversion\r\n$5\r\n7.2.0\r\n\
+    let expected = "%7\r\n$6\r\nserver\r\n$11\r\nraft-server\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n\
         $5\r\nproto\r\n:3\r\n$2\r\nid\r\n:7\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n\
         $4\r\nrole\r\n$6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n\
         _\r\n=9\r\ntxt:fine\n\r\n*14\r\n";
     assert!(reply.starts_with(expected), "{reply}");
     let ends = ":2\r\n$2\r\nid\r\n:7\r\n$4\r\nmode\r\n$10\r\nstandalone\r\n$4\r\nrole\r\n\
         $6\r\nmaster\r\n$7\r\nmodules\r\n*0\r\n$-1\r\n*14\n+server\n+raft-server\n+version\n\
-        +7.2.0\n+proto\n:1\n+id\n:7\n+mode\n+standalone\n+role\n+master\n+modules\n*0\n_\n";
+        +7.4.0\n+proto\n:1\n+id\n:7\n+mode\n+standalone\n+role\n+master\n+modules\n*0\n_\n";
     assert!(reply.ends_with(ends), "{reply}");
 
     // A newer client gets the newest supported version. HELLO without a version changes nothing.
@@ -293,7 +293,7 @@ fn memory_is_released_after_a_huge_request() {
 /// the buffer is not shrunk then. Lending the next bytes must shrink it, because it goes unused.
 #[test]
 fn lending_a_buffer_releases_the_memory_of_a_huge_request() {
-    let mut client = Session::new(7, String::new(), Limits::default(), scripts());
+    let mut client = Session::new(7, String::new(), Limits::default());
     let huge = array(&[b"SET".as_slice(), b"k", &[b'x'; VALUE_BYTES_MAX]]);
     let (begin, end) = huge.split_at(100);
     client.push(begin);

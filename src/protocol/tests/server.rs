@@ -1,15 +1,12 @@
 //! A single in-memory server for these tests: a session and a state machine, with a counter in
 //! place of the log.
 
-use std::sync::Arc;
-
 use crate::config::limits::REPLY_BYTES_MAX;
 use crate::kv::StateMachine;
-use crate::kv::cluster::{ClusterVersion, Control};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::Spec;
 use crate::kv::reply::{ReadResult, Reply};
 use crate::kv::request::{Action, Proposal, Query, RequestId, Statement, encoding};
-use crate::node::ext::scripts::cache::Scripts;
 use crate::protocol::commands::table::LISTED;
 use crate::protocol::session::{Incoming, Step};
 use crate::protocol::types::{ClientRequest, ServerCommand};
@@ -36,11 +33,6 @@ pub fn low_limits() -> Limits {
     }
 }
 
-/// An empty script cache.
-pub fn scripts() -> Arc<Scripts> {
-    Arc::default()
-}
-
 /// The rows of the commands that COMMAND lists.
 pub fn specs() -> impl Iterator<Item = &'static Spec> {
     LISTED.into_iter().map(|command| command.spec())
@@ -50,7 +42,7 @@ pub fn specs() -> impl Iterator<Item = &'static Spec> {
 pub fn next_request(session: &mut Session) -> Option<Incoming> {
     let mut incoming = session.next_request(|_| ())?;
     match incoming.step {
-        Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)) => {
+        Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion(_))) => {
             return next_request(session);
         }
         Step::Execute(ClientRequest::Select(database)) => {
@@ -79,29 +71,15 @@ impl Default for Server {
 
 impl Server {
     pub fn with_limits(limits: Limits) -> Server {
+        let mut session = Session::new(7, "127.0.0.1:5000".to_owned(), limits);
+        session.set_cluster_version(ClusterVersion::LATEST);
         Server {
-            session: Session::new(7, "127.0.0.1:5000".to_owned(), limits, scripts()),
-            machine: StateMachine::default(),
+            session,
+            machine: StateMachine::at_latest_version(),
             reply_bytes_max: REPLY_BYTES_MAX,
             output: Vec::new(),
             closed: None,
         }
-    }
-
-    /// Raises the cluster version to 6. That takes one entry.
-    pub fn upgrade(&mut self) {
-        self.upgrade_to(ClusterVersion::V6);
-    }
-
-    pub fn upgrade_to(&mut self, version: ClusterVersion) {
-        self.machine.apply_next_control(0, &Control::RaiseVersion(version));
-        self.session.set_cluster_version(version);
-    }
-
-    pub fn upgraded() -> Server {
-        let mut server = Server::default();
-        server.upgrade();
-        server
     }
 
     /// The output that this input adds.
@@ -183,7 +161,6 @@ impl Server {
                 reply
             }
             ClientRequest::WaitIndex { .. } => self.read(&Query::AppliedIndex.into()).into_reply(),
-            ClientRequest::MemoryUsage { .. } => Reply::Nothing,
             ClientRequest::Select(database) => {
                 self.session.complete_select(Some(database));
                 Reply::Ok
@@ -238,7 +215,7 @@ pub fn words(text: &str) -> Vec<u8> {
 
 /// The steps that a session yields for this input followed by end-of-file.
 pub fn steps(input: impl AsRef<[u8]>) -> Vec<Step> {
-    let mut session = Session::new(7, String::new(), low_limits(), scripts());
+    let mut session = Session::new(7, String::new(), low_limits());
     session.push(input.as_ref());
     let mut found = Vec::new();
     while let Some(incoming) = next_request(&mut session) {

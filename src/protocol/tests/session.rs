@@ -3,7 +3,7 @@
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
-use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::reply::Reply;
 use crate::kv::request::{Command, Proposal, Query, Statement, Watch};
 use crate::protocol::session::Step;
 use crate::protocol::types::{ClientRequest, ServerCommand};
@@ -11,7 +11,7 @@ use crate::protocol::{Limits, Protocol, Session};
 
 use super::server::{
     Server, TRANSACTION_BYTES_MAX, TRANSACTION_COMMANDS_MAX, array, low_limits, next_request,
-    replies, scripts, specs, steps, transcript, words,
+    replies, specs, steps, transcript, words,
 };
 
 fn bytes(text: &str) -> Bytes {
@@ -24,7 +24,7 @@ fn next(session: &mut Session, typed: &str) -> Step {
 }
 
 fn session() -> Session {
-    Session::new(7, "127.0.0.1:5000".to_owned(), low_limits(), scripts())
+    Session::new(7, "127.0.0.1:5000".to_owned(), low_limits())
 }
 
 fn encoded(input: &Step) -> String {
@@ -231,15 +231,15 @@ fn transactions_work_in_the_line_protocol() {
 #[test]
 fn flushdb_is_refused_after_a_failed_select() {
     let mut client = session();
-    let mut is_refused = |line: &str| match next(&mut client, &format!("{line}\n")) {
-        Step::Reply(reply) => reply == Reply::from(InvalidRequest::DatabaseIndex),
-        _ => false,
+    let is_refused = |client: &mut Session, line: &str| {
+        let step = next(client, &format!("{line}\n"));
+        matches!(step, Step::Reply(_)) && encoded(&step).contains("the last SELECT failed")
     };
-    for line in ["SELECT 1", "FLUSHDB", "flushdb"] {
-        assert!(is_refused(line), "{line}");
-    }
-    for line in ["FLUSHALL", "SELECT 0", "FLUSHDB", "SELECT 1", "RESET", "FLUSHDB"] {
-        assert_eq!(is_refused(line), line == "SELECT 1", "{line}");
+    for line in ["SELECT 0", "RESET"] {
+        client.complete_select(None);
+        assert!(is_refused(&mut client, "FLUSHDB") && !is_refused(&mut client, "FLUSHALL"));
+        next(&mut client, &format!("{line}\n"));
+        assert!(!is_refused(&mut client, "FLUSHDB"), "after {line}");
     }
 }
 
@@ -385,7 +385,7 @@ fn command_describes_the_table() {
 
 #[test]
 fn repeated_names_cannot_make_a_description_of_unlimited_size() {
-    let mut session = Session::new(7, String::new(), Limits::default(), scripts());
+    let mut session = Session::new(7, String::new(), Limits::default());
     for (subcommand, header) in [("INFO", "*10000\r\n"), ("DOCS", "*20000\r\n")] {
         let refusal = "-TOOBIG command names: 10001, the limit is 10000\r\n";
         for (names, start) in [(10_000, header), (10_001, refusal)] {

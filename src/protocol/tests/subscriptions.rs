@@ -68,13 +68,8 @@ fn in_resp3_messages_are_pushes_and_every_command_works() {
 }
 
 #[test]
-fn below_version_6_only_sentinel_has_channels() {
+fn a_transaction_cannot_subscribe() {
     let server = &mut Server::default();
-    for request in ["SUBSCRIBE +sdown news", "SUBSCRIBE *", "PSUBSCRIBE * news.*", "PUBLISH a b"] {
-        assert!(call(server, request).contains("needs cluster version 6"), "{request}");
-    }
-    assert_eq!(call(server, "PSUBSCRIBE *"), "*3 $10 psubscribe $1 * :1");
-    call(server, "RESET");
     call(server, "MULTI");
     assert!(call(server, "SUBSCRIBE +sdown").starts_with("-ERR connection commands"));
     assert_eq!(server.session.subscription_counts(), (0, 0));

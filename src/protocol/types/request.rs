@@ -5,6 +5,7 @@
 
 use crate::config::limits::{BACKUP_READ_BYTES_MAX, USUAL_REQUEST_BYTES_MAX};
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::glob::Pattern;
 use crate::kv::request::{Action, Proposal, Query, Statement};
@@ -29,8 +30,6 @@ pub enum ClientRequest {
     /// WATCH key…: a linearizable read whose result must be passed to
     /// [`Session::complete_watch`](crate::protocol::Session::complete_watch).
     Watch { database: Database, keys: Vec<Bytes> },
-    /// MEMORY USAGE key: a linearizable read of the memory that the key and its value take.
-    MemoryUsage { database: Database, key: Bytes },
     /// WAITINDEX index ms: returns the applied index once it reaches `index` or the wait times out.
     WaitIndex { index: u64, wait_ms: u64 },
     /// A command that this server executes by itself.
@@ -58,9 +57,9 @@ pub enum ServerCommand {
     Feed(Box<FeedRequest>),
     /// CLIENT TRACKING ON with these options, or OFF.
     Track(Option<TrackingOptions>),
-    /// Brings the server's cluster version up to date, because the next request depends on it. The
+    /// Waits until the server has applied this cluster version, which the next request needs. The
     /// session adds this command itself, and the client gets no reply to it.
-    LearnVersion,
+    LearnVersion(ClusterVersion),
 }
 
 /// FEED prefix [FROM index|INITIAL] [PROGRESS ms] \[MARKS\]
@@ -286,8 +285,7 @@ impl ClientRequest {
             )
             | ClientRequest::Read(Statement { database, .. })
             | ClientRequest::StaleRead(Statement { database, .. })
-            | ClientRequest::Watch { database, .. }
-            | ClientRequest::MemoryUsage { database, .. } => *database = selected,
+            | ClientRequest::Watch { database, .. } => *database = selected,
             ClientRequest::Server(ServerCommand::Feed(feed)) => feed.database = selected,
             _ => {}
         }
@@ -312,7 +310,7 @@ impl ServerCommand {
                 | AdminCommand::Save { waits: true }
                 | AdminCommand::Failover { .. },
             )
-            | Self::LearnVersion => true,
+            | Self::LearnVersion(_) => true,
             Self::Feed(feed) => feed.from == FeedStart::Initial,
             Self::Introspect(Replicas { wait_ms, .. }) => *wait_ms > 0,
             Self::Introspect(ConfigGet { patterns }) => matches_replicated_setting(patterns),
@@ -327,7 +325,7 @@ impl ServerCommand {
             Self::Admin(AdminCommand::Configure(settings)) => settings.have_effect(),
             Self::Admin(command) => *command != AdminCommand::Members,
             Self::Acl(command) => command.is_admin(),
-            Self::Introspect(_) | Self::Feed(_) | Self::Track(_) | Self::LearnVersion => false,
+            Self::Introspect(_) | Self::Feed(_) | Self::Track(_) | Self::LearnVersion(_) => false,
         }
     }
 

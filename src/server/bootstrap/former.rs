@@ -13,8 +13,8 @@ use crate::kv::roster::State;
 use crate::raft::types::{EntryId, ServerId};
 use crate::server::{AdmissionStep, Server};
 
-/// What can still be read in a damaged directory. It follows the [`Inquiry`] on the wire, where an
-/// older server ignores it. The field order is the wire format.
+/// What can still be read in a damaged directory. It follows the [`Inquiry`] on the wire. The
+/// field order is the wire format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Former {
     /// The cluster's id in the directory, or else in the file.
@@ -22,7 +22,7 @@ pub(crate) struct Former {
     pub(crate) server: Option<ServerId>,
     pub(crate) committed: Option<EntryId>,
     /// A leader has had `server` as a voter since the damage was found. Its removal is then part of
-    /// the replacement, which the roster does not record below cluster version 7.
+    /// the replacement.
     pub(crate) was_voter: bool,
 }
 

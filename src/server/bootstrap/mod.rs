@@ -169,7 +169,7 @@ impl Bootstrap {
     }
 
     /// `server` has tried to open a Raft connection with this cluster's id, so it is not empty.
-    /// It names its peer `address` unless it is of an older version.
+    /// It may have named its peer `address`.
     pub(crate) fn observe_dial(&mut self, server: ServerId, address: Option<String>, now_ms: u64) {
         if let Some(address) = address.filter(|_| naming::is_server_id(server.0)) {
             // An answer is the better source: the dialler may have been replaced.

@@ -4,10 +4,10 @@
 //! replicated, a member counts while it is down, whoever leads. A read replica counts too, because
 //! it executes every entry.
 //!
-//! From cluster version 8 on, a record also has the member's limits on the state. Each gateway
-//! refuses writes at the smallest voter's limit on the store. A read replica does not lower that
-//! limit, because the cluster does not depend on it. Nor does a voter that has never reported its
-//! limits, because a guess could stop all writes, for example after a restore.
+//! A record also has the member's limits on the state. Each gateway refuses writes at the smallest
+//! voter's limit on the store. A read replica does not lower that limit, because the cluster does
+//! not depend on it. Nor does a voter that has never reported its limits, because a guess could
+//! stop all writes, for example after a restore.
 //!
 //! A server whose applied record is missing or wrong attaches its budget to every batch of Raft
 //! messages. So its first vote or acknowledgement carries the report, a lost report is repeated
@@ -15,11 +15,11 @@
 //!
 //! Invariants:
 //!
-//! - A leader appends no write at cluster version 7 before its log has a record of every voter, and
-//!   of every report that it has received. A voter that has never reported counts as the smallest
-//!   possible server.
+//! - A leader appends no write before its log has a record of every report that it has received.
+//!   Only a founder of the cluster can vote without one, and only until it first answers. It does
+//!   not count until then, or a cluster that starts with a majority would refuse large requests.
 //! - Only a later incarnation replaces a record, so a delayed report changes nothing. Each start
-//!   of a server changes its record at most once, and once more if the version then rises to 8.
+//!   of a server changes its record at most once.
 //!
 //! An entry keeps the budget that it was appended under. A server that joins or restarts with less
 //! memory therefore still applies the earlier entries with the larger budget.
@@ -27,9 +27,8 @@
 use std::collections::BTreeMap;
 
 use super::upgrade::last_control;
-use crate::config::limits::ENTRY_MEMORY_BYTES_MIN;
 use crate::kv::budget::{EntryBudget, MemberBudget, MemberBudgets, StateLimits};
-use crate::kv::cluster::{ClusterVersion, Control, since};
+use crate::kv::cluster::Control;
 use crate::raft::Refused;
 use crate::raft::types::{ServerId, Term};
 use crate::server::Server;
@@ -90,11 +89,9 @@ impl Server {
         self.budgets.is_unrecorded = !self.budgets.own.is_none_or(is_recorded);
     }
 
-    pub(in crate::server) fn attach_budget(&self, to: ServerId, outgoing: &mut MessageBatch) {
-        if !outgoing.raft.is_empty() && self.peer_has(to, since::ENTRY_BUDGETS) {
-            let has_limits = self.peer_has(to, since::STATE_LIMITS);
-            let report = self.budgets.own.map(|it| with_limits_if(has_limits, it));
-            outgoing.gateway.extend(report.map(PeerMessage::Budget));
+    pub(in crate::server) fn attach_budget(&self, outgoing: &mut MessageBatch) {
+        if !outgoing.raft.is_empty() {
+            outgoing.gateway.extend(self.budgets.own.map(PeerMessage::Budget));
         }
     }
 
@@ -108,19 +105,6 @@ impl Server {
                 self.is_upkeep_due = true;
             }
         }
-    }
-
-    /// Whether every voter has reported what the records hold at `version`. A voter whose record
-    /// already holds that sends no report.
-    pub(super) fn have_all_reported_budgets(&self, version: ClusterVersion) -> bool {
-        let Some(own) = self.budgets.own else { return true };
-        let needs_limits = version >= since::STATE_LIMITS && own.limits.is_some();
-        let is_complete = |report: &MemberBudget| !needs_limits || report.limits.is_some();
-        let mut peers = self.raft.membership().peers_of(self.raft.id());
-        let is_recorded = |peer: ServerId| {
-            self.cluster.member_budgets().get(peer.0).is_some_and(|it| it.limits.is_some())
-        };
-        peers.all(|it| self.budgets.reported.get(&it).is_some_and(is_complete) || is_recorded(it))
     }
 
     /// Like a timestamp entry, this one would block reads if a majority of the disks were full. It
@@ -151,26 +135,22 @@ impl Server {
     /// On the leader, the records to append if those in its log are out of date.
     pub(super) fn budgets_due(&self) -> Option<MemberBudgets> {
         let own = self.budgets.own?;
-        if !self.raft.is_leader() || !self.log_has_version(since::ENTRY_BUDGETS) {
+        if !self.raft.is_leader() {
             return None;
         }
         let logged = match &self.budgets.logged {
             Some((term, Some(logged))) if *term == self.raft.current_term() => logged,
             _ => self.cluster.member_budgets(),
         };
-        let budget = EntryBudget { memory_bytes: ENTRY_MEMORY_BYTES_MIN, ..own.budget };
-        let unknown = MemberBudget::new(0, budget);
-        let has_limits = self.log_has_version(since::STATE_LIMITS);
         let record_of = |server: ServerId| {
             let is_own = server == self.raft.id();
             let report =
                 if is_own { Some(own) } else { self.budgets.reported.get(&server).copied() };
-            let report = report.map(|it| with_limits_if(has_limits, it));
             let record = match (logged.get(server.0), report) {
                 (Some(record), Some(report)) if report.replaces(record) => Some(report),
                 (record, report) => record.or(report),
             };
-            Some((server.0, record.or(self.raft.membership().contains(server).then_some(unknown))?))
+            Some((server.0, record?))
         };
         let members = self.raft.membership().servers().chain(self.raft.learner());
         let others = logged.servers().map(ServerId).filter(|it| self.may_get_entries(*it));
@@ -186,8 +166,4 @@ impl Server {
             || !self.is_roster_current()
             || self.raft.log().membership_index() > self.raft.commit_index()
     }
-}
-
-fn with_limits_if(has_limits: bool, report: MemberBudget) -> MemberBudget {
-    MemberBudget { limits: report.limits.filter(|_| has_limits), ..report }
 }

@@ -9,7 +9,6 @@
 //! that has become outdated cannot cost the cluster a vote, and the server can be added again.
 
 use crate::config::naming;
-use crate::kv::cluster::since;
 use crate::raft::Raft;
 use crate::raft::message::Message;
 use crate::raft::types::{EntryId, ServerId, Term};
@@ -106,8 +105,7 @@ impl Server {
     /// Only the roster lists the read replicas, and it lags behind the commit index, for a long
     /// time after a restart.
     fn may_be_unapplied_replica(&self, peer: ServerId) -> bool {
-        self.required_version() >= since::READ_REPLICAS
-            && self.executed_index() < self.raft.commit_index()
+        self.executed_index() < self.raft.commit_index()
             && self.roster().get(naming::place(peer.0)).is_none_or(|it| it.server < peer.0)
     }
 

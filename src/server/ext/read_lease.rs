@@ -25,7 +25,7 @@
 
 use super::upgrade::control_of;
 use crate::config::limits::{LEASE_IDLE_MS, LEASE_MS, LEASE_RENEWAL_MS, LEASE_WAIT_MS};
-use crate::kv::cluster::{Control, since};
+use crate::kv::cluster::Control;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, EntryId};
 use crate::raft::{Raft, Recovered};
@@ -141,7 +141,6 @@ impl Server {
     pub(in crate::server) fn renew_read_lease_if_due(&mut self) {
         let now_ms = self.clock.monotonic_ms();
         if self.read_leases.is_renewal_due(&self.raft, now_ms)
-            && self.log_has_version(since::READ_LEASES)
             && self.gateway.all_have_space()
             && let Ok(entry) = self.propose_control(&Control::TakeLease)
         {

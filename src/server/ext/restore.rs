@@ -10,7 +10,7 @@
 //! before it (Log Matching), and a cluster that an earlier release has restored and used is left
 //! as it is.
 
-use crate::kv::cluster::{Control, since};
+use crate::kv::cluster::Control;
 use crate::kv::request::encoding;
 use crate::kv::restore_index::Backup;
 use crate::raft::Refused;
@@ -34,6 +34,11 @@ impl Server {
         self.is_upkeep_due = true;
     }
 
+    /// The last index of the snapshot with which the cluster began, if it was restored.
+    pub(super) fn restored_index(&self) -> Option<Index> {
+        self.restored.as_ref().map(|restored| restored.index)
+    }
+
     /// The index offset, or `None` while this server may have yet to apply it.
     pub(crate) fn known_index_offset(&self) -> Option<u64> {
         let is_known = self.restored.as_ref().is_none_or(|restored| {
@@ -55,9 +60,6 @@ impl Server {
     }
 
     /// Whether this server leads, and must append the offset before any write.
-    ///
-    /// The servers of one restore run the same release, so a server that is still down does not
-    /// hold back the cluster version. One that was too old when it last connected does.
     pub(super) fn is_index_offset_due(&self) -> bool {
         let (Some(restored), log) = (&self.restored, self.raft.log()) else { return false };
         let is_write_or_offset = |index| match log.payload_at(Index(index)) {
@@ -69,10 +71,8 @@ impl Server {
             }
             _ => false,
         };
-        let is_new = |server| !self.was_older_than(server, since::INDEX_OFFSET);
         self.raft.is_leader()
             && log.base().index == restored.index
-            && self.raft.membership().servers().all(is_new)
             && !(restored.index.0 + 1..=log.last_index().0).any(is_write_or_offset)
     }
 
@@ -82,9 +82,6 @@ impl Server {
         else {
             return Ok(());
         };
-        if !self.log_has_version(since::INDEX_OFFSET) {
-            self.propose_version(since::INDEX_OFFSET)?;
-        }
         let now = self.read_clocks();
         let visible_index = index.0 + self.cluster.index_offset();
         let fresh_index = backup.fresh_index(visible_index, now.wall_ms.unwrap_or(now.log.0));

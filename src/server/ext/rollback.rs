@@ -16,7 +16,6 @@
 
 use std::fmt;
 
-use crate::kv::cluster::since;
 use crate::raft::Role;
 use crate::raft::message::Message;
 use crate::raft::types::{Entry, EntryId, Index, ServerId};
@@ -128,11 +127,9 @@ impl Server {
 
     /// Adds the first entry of this leader's term to a batch that carries part of a snapshot.
     #[inline]
-    pub(in crate::server) fn attach_term_start(&self, to: ServerId, outgoing: &mut MessageBatch) {
+    pub(in crate::server) fn attach_term_start(&self, outgoing: &mut MessageBatch) {
         if let Some(Message::InstallSnapshot(_)) = outgoing.raft.last()
             && let Role::Leader(leader) = self.raft.role()
-            && self.log_has_version(since::TERM_START)
-            && self.supported_version(to) >= Some(since::TERM_START)
         {
             let first = EntryId::new(self.raft.current_term(), leader.noop_index);
             outgoing.gateway.push(PeerMessage::TermStart(first));

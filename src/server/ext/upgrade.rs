@@ -1,7 +1,11 @@
-//! Raises the [cluster version](crate::kv::cluster) once every member supports the next one.
+//! Raises the [cluster version](crate::kv::cluster).
+//!
+//! Every server that can connect supports [`ClusterVersion::OLDEST_SERVED`]. So a leader raises an
+//! older log to that version at once, before any other command. A new or restored cluster has no
+//! server that must be able to return, and starts at the highest version of those that have met.
 //!
 //! A server that is sent an entry that it cannot execute has to stop, and does so again at every
-//! restart. Two rules prevent that:
+//! restart. Two rules prevent that when the version rises further:
 //!
 //! - The leader appends the entry that raises the version only while every voter and the learner
 //!   is connected and has reported support. A server that is down may come back with an old binary.
@@ -18,7 +22,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::kv::cluster::{ClusterState, ClusterVersion, Control, since};
+use crate::kv::cluster::{ClusterState, ClusterVersion, Control};
 use crate::kv::request::encoding;
 use crate::raft::Refused;
 use crate::raft::log::Log;
@@ -93,9 +97,8 @@ pub(super) fn last_control<T>(
 }
 
 impl Server {
-    /// Declares the highest cluster version that this server supports. Without this call it is
-    /// [`ClusterVersion::V1`]. The caller must then also call `report_version` and
-    /// `observe_cluster`.
+    /// Declares the highest cluster version that this server supports. Without this call it never
+    /// raises the version. The caller must also call `report_version` and `observe_cluster`.
     pub fn support_version(&mut self, version: ClusterVersion) {
         self.versions.supported = version;
         self.is_upkeep_due = true;
@@ -124,10 +127,15 @@ impl Server {
         &self.cluster
     }
 
-    /// The version that a peer must support, because this server may send it entries or snapshots
-    /// of that version. It never decreases.
+    /// The highest version in any entry or snapshot that this server has seen. It never decreases.
     pub fn required_version(&self) -> ClusterVersion {
         self.versions.required
+    }
+
+    /// The version that a peer must support, because this server may send it entries or snapshots
+    /// of that version.
+    pub(crate) fn version_for_peers(&self) -> ClusterVersion {
+        self.versions.required.max(ClusterVersion::OLDEST_SERVED)
     }
 
     /// The highest version that `server` supports; `None` for a peer that is not connected.
@@ -141,23 +149,7 @@ impl Server {
     /// Whether `peer` cannot execute this server's log. The handshake keeps such peers out, but one
     /// may have connected before the version rose, for example while it was not a member.
     pub(crate) fn is_too_old(&self, peer: ServerId) -> bool {
-        self.versions.peers.get(&peer).is_some_and(|it| *it < self.versions.required)
-    }
-
-    /// Whether `peer` lacked `version` at its last handshake. It need not be connected now.
-    pub(super) fn was_older_than(&self, peer: ServerId, version: ClusterVersion) -> bool {
-        self.versions.peers.get(&peer).is_some_and(|it| *it < version)
-    }
-
-    /// Whether large commands may be sent to `peer` in fragments. If not, the cluster is at
-    /// version 1, and every command fits in a frame.
-    pub(crate) fn accepts_fragments(&self, peer: ServerId) -> bool {
-        !self.was_older_than(peer, since::LARGE_ENTRIES)
-    }
-
-    /// Whether `peer` supported `version` at its last handshake.
-    pub(crate) fn peer_has(&self, peer: ServerId, version: ClusterVersion) -> bool {
-        self.versions.peers.get(&peer).is_some_and(|it| *it >= version)
+        self.versions.peers.get(&peer).is_some_and(|it| *it < self.version_for_peers())
     }
 
     /// Whether an entry that is appended now will execute at `version` or a higher one.
@@ -171,23 +163,16 @@ impl Server {
     /// command is not decoded.
     pub(in crate::server) fn log_allows(&self, command: &Command) -> bool {
         self.log_has_version(ClusterVersion::LATEST)
-            || self.log_has_version(encoding::version_needed(&command.0))
+            || encoding::version_needed(&command.0).is_none_or(|it| self.log_has_version(it))
     }
 
-    /// Checks that clients may submit changes to the users. The error is the cluster's version.
-    ///
-    /// It is the applied version that counts. The entry that raised it is then committed, so every
-    /// later leader has it, and can append the change.
-    pub fn check_users_supported(&self) -> Result<(), ClusterVersion> {
-        let version = self.cluster.version();
-        if version >= since::USERS { Ok(()) } else { Err(version) }
-    }
-
-    /// On the leader, appends a control entry. Check `log_has_version` first.
+    /// On the leader, appends a control entry. If it needs a later version than `OLDEST_SERVED`,
+    /// check `log_has_version` first.
     pub(in crate::server) fn propose_control(
         &mut self,
         control: &Control,
     ) -> Result<EntryId, Refused> {
+        self.propose_first_version_if_due()?;
         self.raft.propose(Command(encoding::encode_control(control)))
     }
 
@@ -206,24 +191,49 @@ impl Server {
         if self.log_has_version(self.versions.supported) || !self.raft.is_leader() {
             return;
         }
+        if !self.majority_can_write() || self.propose_first_version_if_due().is_err() {
+            return;
+        }
         let version = self.version_of_all_members();
-        if version.is_supported()
-            && !self.log_has_version(version)
+        if !self.log_has_version(version)
             && version >= self.versions.required
             && self.do_replicas_support(version)
-            && (version < since::ENTRY_BUDGETS || self.have_all_reported_budgets(version))
             && self.raft.log().membership_index() <= self.raft.commit_index()
-            && self.majority_can_write()
         {
             let _retried_at_the_next_input = self.propose_version(version);
         }
     }
 
+    /// On the leader, appends the raise that waits for no absent member. It precedes every other
+    /// command.
+    pub(in crate::server) fn propose_first_version_if_due(&mut self) -> Result<(), Refused> {
+        let version = match self.is_cluster_new() {
+            true => self.version_of_known_peers(),
+            false => ClusterVersion::OLDEST_SERVED,
+        };
+        let version = version.min(self.versions.supported);
+        if self.log_has_version(version) { Ok(()) } else { self.propose_version(version) }
+    }
+
+    /// Whether the log has had no command since the cluster was founded or restored.
+    fn is_cluster_new(&self) -> bool {
+        let log = self.raft.log();
+        let start = self.restored_index().unwrap_or(Index(0));
+        let is_command = |index| matches!(log.payload_at(Index(index)), Payload::Command(_));
+        log.base().index == start && !(start.next().0..=log.last_index().0).any(is_command)
+    }
+
+    /// The highest version that every peer supports which this server has accepted.
+    fn version_of_known_peers(&self) -> ClusterVersion {
+        let versions = self.versions.peers.values().copied();
+        let accepted = versions.filter(|version| *version >= ClusterVersion::OLDEST_SERVED);
+        accepted.fold(self.versions.supported, Ord::min)
+    }
+
     /// Only the roster lists the read replicas, so a new leader must apply it first.
     fn do_replicas_support(&self, version: ClusterVersion) -> bool {
         let supports = |replica| self.supported_version(replica) >= Some(version);
-        !self.log_has_version(since::READ_REPLICAS)
-            || self.is_roster_current() && self.running_replicas().all(supports)
+        self.is_roster_current() && self.running_replicas().all(supports)
     }
 
     /// The read replicas that may be serving clients. A new leader gives each time to connect.
@@ -235,8 +245,9 @@ impl Server {
         self.read_replicas().filter(is_running).filter(|replica| !self.is_too_old(*replica))
     }
 
-    pub(super) fn propose_version(&mut self, version: ClusterVersion) -> Result<(), Refused> {
-        let entry = self.propose_control(&Control::RaiseVersion(version))?;
+    fn propose_version(&mut self, version: ClusterVersion) -> Result<(), Refused> {
+        let command = encoding::encode_control(&Control::RaiseVersion(version));
+        let entry = self.raft.propose(Command(command))?;
         self.versions.observe_raise(version, entry);
         Ok(())
     }

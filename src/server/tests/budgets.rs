@@ -13,22 +13,16 @@ fn budget(time_ms: u32, memory_mib: u64) -> EntryBudget {
     EntryBudget::new(time_ms, memory_mib << 20)
 }
 
-fn cluster_at(version: ClusterVersion) -> Cluster {
-    Cluster::new(Setup { version, has_latency: true, ..Setup::default() })
+fn new_cluster() -> Cluster {
+    Cluster::new(Setup { version: ClusterVersion::LATEST, has_latency: true, ..Setup::default() })
 }
 
-/// A cluster at version 6 whose servers have all been upgraded just now. Server 1 leads.
-fn upgrading() -> Cluster {
-    let mut cluster = cluster_at(ClusterVersion::V6);
+/// A cluster whose servers have declared different budgets. Server 1 leads.
+fn settled() -> Cluster {
+    let mut cluster = new_cluster();
     for (id, own) in (1..).zip([budget(1000, 256), budget(500, 128), budget(2000, 64)]) {
-        cluster.upgrade(id, ClusterVersion::V7);
         cluster.server(id).set_own_budget(own);
     }
-    cluster
-}
-
-fn settled() -> Cluster {
-    let mut cluster = upgrading();
     cluster.run(30);
     cluster
 }
@@ -47,9 +41,8 @@ fn assert_stays(cluster: &mut Cluster, expected: EntryBudget, ticks: usize) {
 }
 
 #[test]
-fn the_version_rises_together_with_the_least_time_and_the_least_memory() {
-    let mut cluster = upgrading();
-    cluster.run_until("the version rises", |it| it.leader().cluster().version().0 == 7);
+fn entries_get_the_least_time_and_the_least_memory() {
+    let mut cluster = settled();
     assert_stays(&mut cluster, budget(500, 64), 30);
     for id in 1..=3 {
         assert_eq!(cluster.machine(id).cluster().entry_budget(), budget(500, 64));
@@ -97,7 +90,7 @@ fn a_restart_changes_the_budget_in_either_direction_and_a_removal_raises_it() {
 #[test]
 fn a_smaller_server_lowers_the_budget_before_it_votes() {
     let mut cluster = settled();
-    cluster.join(4, 4, ClusterVersion::V7);
+    cluster.join(4, 4, ClusterVersion::LATEST);
     cluster.server(4).set_own_budget(budget(1000, 20));
     cluster.leader().add_server(ServerId(4)).expect("no change is under way");
     cluster.run_until("it votes", |it| it.leader().raft().membership().contains(ServerId(4)));
@@ -106,16 +99,17 @@ fn a_smaller_server_lowers_the_budget_before_it_votes() {
     assert_eq!(in_force(&mut cluster), budget(500, 20));
 }
 
-/// As after a restore, or when a leader has appended the new version and nothing more.
+/// As in a new or restored cluster that has started without it.
 #[test]
-fn a_voter_that_has_never_reported_counts_as_the_smallest_possible_server() {
-    let mut cluster = cluster_at(ClusterVersion::V7);
+fn a_voter_that_has_never_reported_does_not_limit_the_budget() {
+    let mut cluster = new_cluster();
     cluster.stop(3);
-    (1..=3).for_each(|id| cluster.server(id).set_own_budget(budget(1000, 256)));
+    (1..=2).for_each(|id| cluster.server(id).set_own_budget(budget(1000, 256)));
+    cluster.server(3).set_own_budget(budget(1000, 64));
     cluster.run(30);
-    assert_eq!(in_force(&mut cluster), budget(1000, 16));
+    assert_eq!(in_force(&mut cluster), budget(1000, 256));
     cluster.reconnect(3);
-    cluster.run_until("it has reported", |it| in_force(it) == budget(1000, 256));
+    cluster.run_until("it has reported", |it| in_force(it) == budget(1000, 64));
 }
 
 fn declare(cluster: &mut Cluster, id: u32, store_bytes: u64) {
@@ -128,43 +122,9 @@ fn store_limits(cluster: &mut Cluster) -> [u64; 3] {
     [1, 2, 3].map(|id| cluster.server(id).gateway().options().store_bytes_max)
 }
 
-/// The servers that were upgraded first do not restart again, and their budgets stay the same.
-#[test]
-fn the_limits_are_recorded_only_once_the_version_has_risen_to_8() {
-    let mut cluster = cluster_at(ClusterVersion::V7);
-    cluster.server(3).set_own_budget(budget(1000, 256));
-    for (id, store_bytes) in [(1, 9000), (2, 5000)] {
-        cluster.upgrade(id, ClusterVersion::V8);
-        declare(&mut cluster, id, store_bytes);
-    }
-    cluster.run(30);
-    assert_eq!(store_limits(&mut cluster)[..2], [9000, 5000]);
-    assert_eq!(in_force(&mut cluster), budget(1000, 256));
-
-    cluster.upgrade(3, ClusterVersion::V8);
-    declare(&mut cluster, 3, 7000);
-    cluster.run_until("the limit is shared", |it| store_limits(it) == [5000; 3]);
-    cluster.run(30); // the last server's limits may have an entry of their own
-    let last_index = cluster.leader().raft().log().last_index();
-    cluster.run(100);
-    assert_eq!(cluster.leader().raft().log().last_index(), last_index);
-}
-
-#[test]
-fn the_version_rises_from_8_although_no_record_changes() {
-    let mut cluster = cluster_at(ClusterVersion::V8);
-    (1..=3).for_each(|id| declare(&mut cluster, id, 5000));
-    cluster.run(60);
-    for id in 1..=3 {
-        cluster.server(id).budgets.reported.clear(); // as after a restart
-    }
-    (1..=3).for_each(|id| cluster.upgrade(id, ClusterVersion::V9));
-    cluster.run_until("it rises", |it| it.leader().cluster().version() == ClusterVersion::V9);
-}
-
 #[test]
 fn a_voter_that_has_never_reported_does_not_limit_the_store() {
-    let mut cluster = cluster_at(ClusterVersion::V8);
+    let mut cluster = new_cluster();
     cluster.stop(3);
     [(1, 9000), (2, 7000), (3, 5000)].into_iter().for_each(|it| declare(&mut cluster, it.0, it.1));
     cluster.run(30);
@@ -188,7 +148,7 @@ fn is_admitted(cluster: &mut Cluster, command: Command) -> bool {
 #[test]
 fn a_capped_store_refuses_growth_but_not_deletions_until_the_cap_ends() {
     let set = |key: &str| Command::set(Bytes::from(key), Bytes::from(&[0; 100]), Condition::Always);
-    let mut cluster = cluster_at(ClusterVersion::V8);
+    let mut cluster = new_cluster();
     (1..=3).for_each(|id| declare(&mut cluster, id, 1 << 30));
     cluster.run(30);
     assert!(is_admitted(&mut cluster, set("a")));

@@ -33,6 +33,7 @@ impl Default for Setup {
     fn default() -> Setup {
         Setup {
             size: 3,
+            // It is never raised, so the log has only the test's entries.
             version: ClusterVersion::V1,
             gateway: options(),
             has_latency: false,
@@ -189,7 +190,7 @@ impl Cluster {
                 let Host { directory, version, .. } = self.hosts[&from];
                 let has_log = self.server(from).raft().log().last_index() > Index::ZERO;
                 let (server, from) = (self.server(to), ServerId(from));
-                server.report_version(from, version);
+                server.report_version(from, version.max(ClusterVersion::OLDEST_SERVED));
                 if has_directories {
                     server.report_directory(from, directory, has_log);
                 }

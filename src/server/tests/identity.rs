@@ -63,7 +63,7 @@ fn an_id_with_a_session_from_before_the_upgrade_is_retired_unless_its_log_is_int
     let mut machine = StateMachine::default();
     let Payload::Command(Command(write)) = like_ours(1) else { unreachable!() };
     machine.apply_encoded(1, 1, &write, &mut Vec::new());
-    machine.apply_next_control(1, &Control::RaiseVersion(ClusterVersion::V6));
+    machine.apply_next_control(1, &Control::RaiseVersion(ClusterVersion::LATEST));
     let mut server = new_server(LEADER, 2);
     let members = Payload::Membership(Membership::new([LEADER, NEXT_LEADER]));
     let request = AppendEntries {

@@ -153,12 +153,3 @@ fn a_waiting_write_is_dropped_once_its_sender_has_restarted() {
     forward_from(&mut leader, 2, 0, increment());
     assert_eq!(leader.raft().log().last_index(), last_index.next());
 }
-
-#[test]
-fn a_leader_below_version_6_appends_no_entry_that_old_members_cannot_receive() {
-    let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
-    commit(&mut leader, &mut machine);
-    let (last_index, keys) = (leader.raft().log().last_index(), vec![vec![0; 16 << 20].into()]);
-    forward(&mut leader, 0, write(Command::Delete { keys }));
-    assert_eq!(leader.raft().log().last_index(), last_index);
-}

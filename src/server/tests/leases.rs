@@ -16,7 +16,7 @@ use super::support::*;
 
 /// A cluster whose leader, server 1, has just appended a lease.
 fn with_lease() -> Cluster {
-    let mut cluster = Cluster::new(Setup { version: ClusterVersion::V6, ..Setup::default() });
+    let mut cluster = Cluster::new(Setup { version: ClusterVersion::LATEST, ..Setup::default() });
     cluster.leader().enable_lease_reads();
     cluster.run(1);
     assert!(!reads_alone(&mut cluster, 0), "the first read finds no lease");

@@ -65,7 +65,7 @@ fn an_idle_leader_appends_a_timestamp_every_minute() {
 #[test]
 fn an_idle_leader_appends_a_timestamp_every_second_while_anything_has_a_deadline() {
     let (mut leader, mut machine) = single_leader();
-    leader.support_version(ClusterVersion::V6);
+    leader.support_version(ClusterVersion::LATEST);
     let next_deadline = Some(Timestamp(3_600_000));
     for now_ms in (0..=10_000).step_by(100) {
         leader.set_time(now_ms);

@@ -1,14 +1,13 @@
-//! Changes to the users in a `Server`: the version that they need, full stores, and restarts.
+//! Changes to the users in a `Server`: full stores, and restarts.
 
 use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
-use crate::kv::request::{Command, Query, RequestId};
+use crate::kv::request::{Query, RequestId};
 use crate::kv::users::UserChange;
+use crate::raft::Recovered;
 use crate::raft::message::{AppendEntries, HeartbeatSeq, Message};
-use crate::raft::types::{self, Entry, EntryId, Index, Payload, ServerId, Term, Timestamp};
-use crate::raft::{ConnectionId, Recovered};
-use crate::server::Server;
+use crate::raft::types::{self, Entry, EntryId, Index, Payload, Term, Timestamp};
 use crate::server::gateway::message::MessageBatch;
 use crate::server::gateway::message::PeerMessage;
 use crate::server::gateway::{Answer, Level, Request, Slot};
@@ -16,8 +15,6 @@ use crate::server::gateway::{Answer, Level, Request, Slot};
 use super::cluster::{Cluster, Host, Setup};
 use super::support::*;
 use byteview::ByteView;
-
-const V6: ClusterVersion = ClusterVersion::V6;
 
 fn create(name: &str) -> Request {
     Request::user_change(&UserChange::Set { name: name.into(), rules: Vec::new() }, 0)
@@ -27,36 +24,6 @@ fn tagged(request: Request, sequence: u64) -> types::Command {
     let mut command = ByteView::new(&command_of(request).0);
     encoding::tag(&mut command, RequestId { server: LEADER.0, incarnation: 1, sequence }, 1);
     types::Command(command)
-}
-
-fn report_versions(server: &mut Server, version: ClusterVersion) {
-    let id = server.raft().id();
-    for peer in (1..=3).map(ServerId).filter(|peer| *peer != id) {
-        server.report_version(peer, version);
-        server.connected(peer, ConnectionId(u64::from(10 * version.0 + peer.0)));
-    }
-}
-
-#[test]
-fn a_leader_appends_nothing_of_version_6_before_it_has_raised_the_version() {
-    let with_revision = Request::write(&Command::Flush.into(), 5);
-    for request in [create("ana"), with_revision] {
-        let mut leader = leader_of_three();
-        leader.support_version(V6);
-        report_versions(&mut leader, ClusterVersion::V1);
-        let at_version_1 = leader.raft().log().last_index();
-        let commands = vec![tagged(request.clone(), 1)];
-        let forward = PeerMessage::Forward { incarnation: 1, attempt: 1, part: 0, commands };
-        leader.receive(LEADER, MessageBatch { raft: Vec::new(), gateway: vec![forward] });
-        leader.submit_requests([(ALICE, Slot(0), request)]);
-        assert_eq!(leader.raft().log().last_index(), at_version_1);
-
-        report_versions(&mut leader, V6);
-        let entries = leader.raft().log().slice(at_version_1.next(), usize::MAX);
-        let raise = types::Command(encoding::encode_control(&Control::RaiseVersion(V6)));
-        assert_eq!((entries.len(), &entries[0].payload), (2, &Payload::Command(raise)));
-        assert!(leader.check_users_supported().is_err(), "that entry may be overwritten");
-    }
 }
 
 /// An operator must be able to lock out the user who has filled the store.
@@ -76,7 +43,8 @@ fn users_can_be_changed_while_the_store_is_full_or_the_disk_is_low() {
 
 #[test]
 fn a_server_learns_when_its_peers_have_applied_a_change() {
-    let (mut cluster, slow) = (Cluster::new(Setup { version: V6, ..Setup::default() }), 2);
+    let (mut cluster, slow) =
+        (Cluster::new(Setup { version: ClusterVersion::LATEST, ..Setup::default() }), 2);
     cluster.leader().submit_requests([(ALICE, Slot(0), create("ana"))]);
     let mut run = |is_slow_cut_off: bool| {
         cluster.run_losing(5, |_, to| is_slow_cut_off && to == slow);
@@ -96,7 +64,8 @@ fn recovered_users_stand_in_until_their_entries_are_applied_or_overwritten() {
         timestamp: Timestamp(1),
         payload,
     };
-    let raise = types::Command(encoding::encode_control(&Control::RaiseVersion(V6)));
+    let raise =
+        types::Command(encoding::encode_control(&Control::RaiseVersion(ClusterVersion::LATEST)));
     let commands =
         [raise, tagged(create("ana"), 1), tagged(create("bob"), 2), tagged(create("cy"), 3)];
     let mut log = Recovered::default();

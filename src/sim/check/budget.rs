@@ -3,10 +3,11 @@
 //!
 //! Each server has a size of its own. Some of its incarnations declare less, which keeps the
 //! records changing. Entries that were appended before such a restart cannot respect it, so the
-//! check is against the full size.
+//! check is against the full size. A founder of the cluster counts from its first report.
+
+use std::collections::BTreeSet;
 
 use crate::kv::budget::{EntryBudget, StateLimits};
-use crate::kv::cluster::{ClusterVersion, Control, since};
 use crate::kv::request::encoding;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Entry, Payload, ServerId};
@@ -31,9 +32,6 @@ pub(crate) fn own_limits(seed: u64, server: ServerId, incarnation: u64) -> State
 /// incarnation that its applied record names, whether it is running or not.
 pub(crate) fn check_store_limit(seed: u64, server: &Server) -> CheckResult {
     let (id, records) = (server.raft().id(), server.cluster().member_budgets());
-    if server.supported_version(id) < Some(since::STATE_LIMITS) {
-        return Ok(());
-    }
     let recorded = |voter: ServerId| {
         let record = records.get(voter.0).filter(|it| it.limits.is_some())?;
         Some(own_limits(seed, voter, record.incarnation).store_bytes)
@@ -56,25 +54,33 @@ pub(crate) fn check_budgets<'a>(
     mut voters: &'a Membership,
     committed: impl Iterator<Item = &'a Entry>,
 ) -> CheckResult {
-    let (mut version, mut bytes) = (ClusterVersion::V1, u64::MAX);
+    let mut bytes = u64::MAX;
+    let mut unreported: BTreeSet<ServerId> = voters.servers().collect();
     for entry in committed {
         match &entry.payload {
             Payload::Noop => {}
             Payload::Membership(membership) => voters = membership,
             Payload::Command(command) => match encoding::decode_control(&command.0) {
-                Some(Control::RaiseVersion(raised)) => version = version.max(raised),
-                Some(control) if version >= since::ENTRY_BUDGETS => {
+                Some(control) => {
                     let Some(records) = control.into_budgets() else { continue };
+                    unreported.retain(|founder| records.get(founder.0).is_none());
                     let records = records.servers().filter_map(|server| records.get(server));
                     bytes = records.map(|it| it.budget.memory_bytes).fold(u64::MAX, u64::min);
                 }
-                None if version >= since::ENTRY_BUDGETS => voters.servers().try_for_each(|it| {
+                None => voters.servers().try_for_each(|it| {
                     let size_bytes = size_bytes(seed, it);
-                    ensure(bytes <= size_bytes, "Every voter can afford every entry", || {
-                        format!("{} may take {bytes} bytes, but {it} has {size_bytes}", entry.id)
-                    })
+                    let is_exempt = unreported.contains(&it) && bytes < u64::MAX;
+                    ensure(
+                        bytes <= size_bytes || is_exempt,
+                        "Every voter can afford every entry",
+                        || {
+                            format!(
+                                "{} may take {bytes} bytes, but {it} has {size_bytes}",
+                                entry.id
+                            )
+                        },
+                    )
                 })?,
-                _ => {}
             },
         }
     }

@@ -1,7 +1,7 @@
 //! Checks what servers believe about their own removal and about each other's data directories.
 
 use super::{ClusterView, SafetyChecker};
-use crate::kv::cluster::since;
+use crate::kv::cluster::ClusterVersion;
 use crate::raft::quorum::Membership;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;
@@ -51,7 +51,7 @@ pub(crate) fn check_identities(view: &ClusterView) -> CheckResult {
             let directory = view.directories[usize::from(host_of(member))];
             let is_bound = !server.is_other_directory(member, directory)
                 && server.is_other_directory(member, !directory);
-            let is_required = server.cluster().version() >= since::DIRECTORY_IDS;
+            let is_required = server.cluster().version() >= ClusterVersion::OLDEST_SERVED;
             ensure(is_bound || !is_required, "A server id belongs to one data directory", || {
                 format!("{id} would not tell {member} from a new server with that id")
             })?;

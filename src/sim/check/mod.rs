@@ -41,7 +41,6 @@ mod safety;
 mod server;
 mod true_time;
 mod users;
-mod version;
 mod view;
 mod waits;
 
@@ -61,9 +60,6 @@ pub(super) use safety::check_no_divergence;
 pub(super) use server::{ServerChecker, check_forwarded, check_well_formed, forwarded_requests};
 pub(super) use true_time::TrueTimeChecker;
 pub(super) use users::{UsersChecker, check_recovered_users};
-#[cfg(test)]
-pub(super) use version::is_plain;
-pub(super) use version::version_of_proposal;
 pub(super) use view::{ClusterView, ServerView};
 #[cfg(test)]
 pub(super) use waits::Ending;

@@ -14,10 +14,10 @@ use std::ops::RangeInclusive;
 
 use byteview::ByteView;
 
-use super::{SafetyChecker, version_of_proposal};
+use super::SafetyChecker;
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::{ClusterVersion, Control, since};
+use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding::EntryBody;
 use crate::kv::request::{Action, Command, Proposal, encoding};
@@ -105,14 +105,9 @@ impl Model {
         if let Some(Control::RaiseVersion(version)) = encoding::decode_control(command) {
             self.version = self.version.max(version);
         }
-        let needs_users = encoding::is_user_change(command) || encoding::revision(command) > 0;
-        let is_allowed = !needs_users || self.version >= since::USERS;
-        ensure(is_allowed, "No entry precedes its cluster version", || {
-            format!("entry {index} involves users, at cluster version {}", self.version)
-        })?;
-        let needed = version_of_proposal(command);
-        ensure(self.version >= needed, "No entry precedes its cluster version", || {
-            format!("entry {index} needs version {needed}, at cluster version {}", self.version)
+        let is_served = self.version >= ClusterVersion::OLDEST_SERVED;
+        ensure(is_served, "No entry precedes its cluster version", || {
+            format!("entry {index} is a command at cluster version {}", self.version)
         })
     }
 

@@ -25,9 +25,6 @@ const ACL: &str = "acl";
 const RATES: [PerTenThousand; 3] = [1_000, 3_000, 6_000];
 const LOW_RATE: PerTenThousand = 100;
 
-/// The probability that a change is submitted although the cluster version does not allow it.
-const IGNORES_VERSION: PerTenThousand = 500;
-
 /// What a user may do. The workload uses no categories and no wildcards.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rights {
@@ -119,17 +116,10 @@ impl UserRequests {
     }
 
     /// The change to the users, if any, that a server with this state receives.
-    pub(crate) fn next_change(
-        &mut self,
-        state: &StateMachine,
-        has_version: bool,
-    ) -> Option<Request> {
-        if !(has_version || self.random.chance(IGNORES_VERSION)) {
-            return None;
-        }
+    pub(crate) fn next_change(&mut self, state: &StateMachine) -> Request {
         let (name, key) = (self.random.pick(&NAMES), Bytes::from(self.random.pick(&KEYS)));
         let user = state.users().get(name.as_bytes());
-        Some(match user.filter(|it| Rights::of(it).may_change_users()) {
+        match user.filter(|it| Rights::of(it).may_change_users()) {
             Some(user) if self.random.chance(3_000) => {
                 let allowed_at = state.applied_index();
                 let claim = Claim { user: name.into(), allowed_at, password: 0, login_at: 0 };
@@ -137,7 +127,7 @@ impl UserRequests {
                 Request::user_change(&self.set_user(key, last), user.revision())
             }
             _ => Request::user_change(&self.change_as_default(key), 0),
-        })
+        }
     }
 
     fn change_as_default(&mut self, key: Bytes) -> UserChange {

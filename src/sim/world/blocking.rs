@@ -6,7 +6,7 @@
 use super::World;
 use super::links::{Leaving, Purpose, Role};
 use super::locks::LockWait;
-use crate::kv::cluster::since;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::BlockingCall;
 use crate::kv::reply::Reply;
 use crate::server::blocking::Order;
@@ -47,7 +47,9 @@ impl World {
         self.waits.after_tick(host, now_ms)?;
         let Consumers { random, rate, .. } = &mut self.consumers;
         let (pops, is_disturbed) = (random.chance(*rate), random.chance(DISTURBANCE));
-        if !pops && !is_disturbed || self.server(host).cluster().version() < since::CALLS {
+        if !pops && !is_disturbed
+            || self.server(host).cluster().version() < ClusterVersion::OLDEST_SERVED
+        {
             return Ok(());
         }
         let open = self.links.open_at(host, |role| matches!(role, Role::Consumer(_)));

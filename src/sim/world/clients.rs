@@ -4,7 +4,7 @@ use super::World;
 use super::links::{Leaving, Purpose, Role};
 use super::queue::Event;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::{ClusterVersion, since};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Command, Proposal, Query, Statement};
 use crate::server::gateway::{ClientId, Slot};
@@ -111,7 +111,7 @@ impl World {
         for (id, host) in self.hosts.iter().enumerate().filter(|(id, _)| avoided & (1 << id) == 0) {
             servers[id] = host.process.as_ref().map(|_| host.incarnation);
         }
-        self.clients.typed_hosts = self.hosts_at(since::CALLS);
+        self.clients.typed_hosts = self.hosts_at(ClusterVersion::OLDEST_SERVED);
         self.clients.latest_hosts = self.hosts_at(ClusterVersion::LATEST);
         let when = (self.now, self.stats.steps);
         self.clients.act(client, when, &self.plan.clients, &servers[..self.plan.servers])

@@ -12,7 +12,6 @@ use super::queue::Event;
 use super::snapshotter::Snapshotter;
 use super::wall_clock::WallClock;
 use crate::kv::StateMachine;
-use crate::kv::cluster::since;
 use crate::node::simulated::{ApplyBatch, Loan, SimulatedNode};
 use crate::raft::event::Event as RaftEvent;
 use crate::raft::types::{EntryId, Index, ServerId};
@@ -166,12 +165,8 @@ impl World {
         if self.plan.takes_read_leases(host.into()) {
             server.enable_lease_reads();
         }
-        if version >= since::ENTRY_BUDGETS {
-            server.set_own_budget(own_budget(self.plan.seed, self.id(host), incarnation));
-        }
-        if version >= since::STATE_LIMITS {
-            server.set_own_limits(own_limits(self.plan.seed, self.id(host), incarnation));
-        }
+        server.set_own_budget(own_budget(self.plan.seed, self.id(host), incarnation));
+        server.set_own_limits(own_limits(self.plan.seed, self.id(host), incarnation));
         server.observe_cluster(state.cluster());
         server.report_directory(self.id(host), self.host(host).directory, true);
         self.report_places(host, &mut server);

@@ -5,7 +5,7 @@
 
 use super::World;
 use super::links::{Leaving, Purpose, Role};
-use crate::kv::cluster::since;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::leases::LEASE_GRACE_MS;
 use crate::server::blocking::Order;
 use crate::sim::base::{
@@ -83,7 +83,7 @@ impl World {
                 LockChecker::check_blocked(&Vec::from_iter(words_of(&call.line)), &process.state)?;
             }
         }
-        let has_version = process.server.cluster().version() >= since::CLIENT_LEASES;
+        let has_version = process.server.cluster().version() >= ClusterVersion::OLDEST_SERVED;
         if self.nemesis.stopped || !has_version || !random.chance(*rate) {
             return Ok(());
         }

@@ -24,7 +24,6 @@ impl World {
             let held = std::mem::replace(&mut process.held_notices[usize::from(peer)], next);
             let arrives = self.network.connection(host, peer).is_some()
                 && self.network.reaches(host, peer)
-                && self.rollout.has_notices(host, peer)
                 && self.frozen_until(peer).is_none();
             let receiver = self.hosts[usize::from(peer)].process.as_mut().filter(|_| arrives);
             let (Some(notice), Some(receiver)) = (held, receiver) else { continue };

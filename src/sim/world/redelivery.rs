@@ -4,7 +4,7 @@ use super::World;
 use super::host::Process;
 use super::links::{Link, Role};
 use super::node::Job;
-use crate::kv::cluster::since;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::commands::Settlement;
 use crate::kv::request::RequestId;
 use crate::kv::request::encoding::{self, EntryBody};
@@ -53,7 +53,7 @@ impl World {
         let is_serving = |process: &Process| {
             process.server.raft().leader().is_some()
                 && process.server.health().is_ok()
-                && link.opened_at_version >= since::DISCARDED_POPS
+                && link.opened_at_version >= ClusterVersion::OLDEST_SERVED
         };
         matches!(link.role, Role::Consumer(_))
             && link.awaited.is_empty()

@@ -2,21 +2,21 @@
 //!
 //! In at least two runs in three, every server has the new binary, which supports the latest
 //! version. In the others, each start is at random with that binary or with an old one, which
-//! supports the version of some release. So servers are upgraded and rolled back, until
-//! a leader raises the version beyond the old binary's.
+//! is the last release. So servers are upgraded and rolled back, until a leader raises the version
+//! beyond the old binary's.
+//!
 //! Where the membership changes, one host instead keeps the old binary, so that the version rises
 //! only when it is removed, and it is too old when it is added again. No handshake keeps an old
 //! server out here, which leaves the server's own rules as the only protection.
 //!
 //! An old binary is today's code with a lower supported version. Whatever it is sent, sends or
-//! stores must be something that its [`Release`] can decode.
+//! stores must be something that the real [`release`] can decode.
 //!
-//! Runs that start from empty disks need the roster, and so have no old binary.
+//! Runs that start from empty disks have no old binary.
 
 use super::host::Process;
 use super::queue::Event;
-use super::release::Release;
-use super::{World, describe};
+use super::{World, describe, release};
 use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
@@ -33,15 +33,14 @@ use crate::sim::plan::Plan;
 /// How long the operator takes to upgrade a member that the cluster has left behind.
 const UPGRADE_AFTER_TICKS: u32 = 20;
 
-/// The version that the new binary supports.
+/// The versions that the old and the new binary support.
+const OLD: ClusterVersion = release::VERSION;
 const NEW: ClusterVersion = ClusterVersion::LATEST;
 
 /// The binaries of a run.
 #[derive(Debug)]
 pub(super) struct Rollout {
     random: Random,
-    /// The version that the old binary supports.
-    old: ClusterVersion,
     /// Whether a host may still start the old binary.
     is_under_way: bool,
     /// If set, this host always starts the old binary until the version rises, and no other does.
@@ -54,7 +53,7 @@ pub(super) struct Rollout {
 struct Binary {
     /// The version that the running or last process supports.
     version: ClusterVersion,
-    /// The hosts that have had a handshake with that process, one bit each.
+    /// The hosts whose processes have had a handshake with that process, one bit each.
     met: u32,
     was_ever_new: bool,
     ticks_left_behind: u32,
@@ -67,14 +66,12 @@ impl Rollout {
             && !plan.faults.is_empty();
         let last_to_upgrade = plan.members.may_change().then(|| random.position(plan.servers));
         let hosts = Default::default();
-        let old =
-            if is_under_way { random.pick(&Release::ALL).version() } else { ClusterVersion::V1 };
-        Rollout { random, old, is_under_way, last_to_upgrade, is_raised: false, hosts }
+        Rollout { random, is_under_way, last_to_upgrade, is_raised: false, hosts }
     }
 
     /// Every host has the new binary.
     pub(super) fn completed(plan: &Plan) -> Rollout {
-        Rollout { is_under_way: false, old: ClusterVersion::V1, ..Rollout::new(plan) }
+        Rollout { is_under_way: false, ..Rollout::new(plan) }
     }
 
     #[cfg(test)]
@@ -89,10 +86,13 @@ impl Rollout {
                 Some(last) => last == usize::from(host),
                 None => self.random.chance(3_000),
             };
-        let version = if is_old { self.old } else { NEW };
+        let version = if is_old { OLD } else { NEW };
         let binary = &mut self.hosts[usize::from(host)];
         let was_ever_new = binary.was_ever_new || !is_old;
         *binary = Binary { version, was_ever_new, ..Binary::default() };
+        for other in &mut self.hosts {
+            other.met &= !(1 << host);
+        }
         version
     }
 
@@ -100,25 +100,14 @@ impl Rollout {
         self.hosts[usize::from(host)]
     }
 
-    /// `None` if the host has the new binary.
-    fn release(&self, host: HostId) -> Option<Release> {
-        Release::of(self.binary(host).version)
-    }
-
-    /// The older binary of the two, unless both are new.
-    fn older_release(&self, one: HostId, other: HostId) -> Option<Release> {
-        Release::of(self.binary(one).version.min(self.binary(other).version))
-    }
-
-    /// Whether both binaries have removal notices. A real server learns that in the handshake.
-    pub(super) fn has_notices(&self, one: HostId, other: HostId) -> bool {
-        self.older_release(one, other).is_none_or(Release::has_removal_notices)
+    fn is_old(&self, host: HostId) -> bool {
+        self.binary(host).version == OLD
     }
 
     /// Whether `host` can decode a batch that was sent on an earlier connection. It may have been
     /// rolled back since, which the sender could not know.
     pub(super) fn can_decode(&self, host: HostId, batch: &MessageBatch) -> bool {
-        self.release(host).is_none_or(|it| it.knows_messages(batch))
+        !self.is_old(host) || release::knows_messages(batch)
     }
 }
 
@@ -146,25 +135,33 @@ impl World {
     }
 
     /// Checks the first server that requires the new version, which is the leader that raises it.
-    /// That leader cannot know of a rollback that it has not been told about.
+    /// That leader cannot know of a rollback that it has not been told about. The first leader of
+    /// a new cluster waits for nobody, but must respect the old servers that it has met.
     pub(super) fn check_version_rise(&mut self, host: HostId) -> CheckResult {
         let required = self.host(host).process.as_ref().map(|it| it.server.required_version());
-        if self.rollout.is_raised || required.unwrap_or_default() <= self.rollout.old {
+        if self.rollout.is_raised || required.unwrap_or_default() <= OLD {
             return Ok(());
         }
         if self.rollout.is_under_way {
             self.coverage.exercise(Feature::Upgrade);
         }
         (self.rollout.is_raised, self.rollout.is_under_way) = (true, false);
-        let old = self.rollout.old;
         let raft = self.server(host).raft();
+        let entries = raft.log().slice(raft.log().base().index.next(), usize::MAX);
+        let first_command = entries.iter().find_map(|entry| match &entry.payload {
+            Payload::Command(command) => Some(encoding::decode_control(&command.0)),
+            _ => None,
+        });
+        let is_cluster_new = raft.log().base().index == Index(0)
+            && first_command == Some(Some(Control::RaiseVersion(NEW)));
         let committed = raft.log().membership_at(raft.commit_index().max(raft.log().base().index));
         let voters = raft.membership().servers().chain(committed.servers());
         let members: Vec<_> = voters.chain(raft.learner()).collect();
         members.into_iter().try_for_each(|member| {
             let Binary { version, met, was_ever_new, .. } = self.rollout.binary(host_of(member));
-            let is_known_old = version <= old && met & (1 << host) != 0;
-            ensure(was_ever_new && !is_known_old, "The version rises only with all members", || {
+            let is_known_old = version <= OLD && met & (1 << host) != 0;
+            let is_allowed = (was_ever_new || is_cluster_new) && !is_known_old;
+            ensure(is_allowed, "The version rises only with all members", || {
                 format!("{} raises the cluster version, but {member} is not upgraded", id_of(host))
             })
         })
@@ -194,12 +191,12 @@ impl World {
     /// Checks that no log gets an entry that needs the new version before the version has risen,
     /// for which all members must have been upgraded. An old server's log never gets one.
     pub(super) fn check_appended(&self, host: HostId, entries: &[Entry]) -> CheckResult {
-        let Rollout { is_raised, old, .. } = self.rollout;
-        let release = if is_raised { self.rollout.release(host) } else { Release::of(old) };
-        let Some(release) = release else { return Ok(()) };
+        if self.rollout.is_raised && !self.rollout.is_old(host) {
+            return Ok(());
+        }
         entries.iter().try_for_each(|entry| {
-            ensure(release.knows_entry(entry), "No entry precedes its cluster version", || {
-                format!("{} appends {}, which is too new for version {old}", id_of(host), entry.id)
+            ensure(release::knows_entry(entry), "No entry precedes its cluster version", || {
+                format!("{} appends {}, which is too new for version {OLD}", id_of(host), entry.id)
             })
         })
     }
@@ -211,46 +208,46 @@ impl World {
         (from, to): (HostId, HostId),
         batch: &MessageBatch,
     ) -> CheckResult {
-        let Some(release) = self.rollout.older_release(from, to) else { return Ok(()) };
+        if !self.rollout.is_old(from) && !self.rollout.is_old(to) {
+            return Ok(());
+        }
         let detail = || {
-            let (version, messages) = (release.version(), describe::messages(batch));
+            let messages = describe::messages(batch);
             let (from, to) = (id_of(from), id_of(to));
-            format!("{from} sends to {to} what version {version} cannot decode: {messages}")
+            format!("{from} sends to {to} what version {OLD} cannot decode: {messages}")
         };
         let mut entries = batch.raft.iter().flat_map(|message| match message {
             Message::AppendEntries(append) => &append.entries[..],
             _ => &[],
         });
-        let forwarded = batch.gateway.iter().flat_map(|message| match message {
+        let mut forwarded = batch.gateway.iter().flat_map(|message| match message {
             PeerMessage::Forward { commands, .. } => &commands[..],
             _ => &[],
         });
-        // To test the leader, some changes to the users are submitted that a server would refuse.
-        let mut allowed = forwarded.filter(|it| !encoding::is_user_change(&it.0));
-        let are_known = entries.all(|it| release.knows_entry(it))
-            && allowed.all(|it| release.knows_command(&it.0));
+        let are_known =
+            entries.all(release::knows_entry) && forwarded.all(|it| release::knows_command(&it.0));
         ensure(are_known, "No server is sent too new an entry", detail)?;
-        ensure(release.knows_messages(batch), "No server is sent too new a message", detail)
+        ensure(release::knows_messages(batch), "No server is sent too new a message", detail)
     }
 
     /// Checks the state in a snapshot that a server has received, or is about to save.
     pub(super) fn check_snapshot_format(&self, host: HostId, state: &StateMachine) -> CheckResult {
-        let Some(release) = self.rollout.release(host) else { return Ok(()) };
-        ensure(release.knows_snapshot(state), "No server gets too new a snapshot", || {
-            let (version, index) = (release.version(), state.applied_index());
-            format!("{} has version {version}, which cannot read snapshot {index}", id_of(host))
+        let is_readable = !self.rollout.is_old(host) || release::knows_snapshot(state);
+        ensure(is_readable, "No server gets too new a snapshot", || {
+            let index = state.applied_index();
+            format!("{} has version {OLD}, which cannot read snapshot {index}", id_of(host))
         })
     }
 
     /// Restarts an old server with the new binary, some time after a server that requires the new
     /// version has counted it as a member. Returns whether it has stopped the server.
     pub(super) fn upgrade_if_left_behind(&mut self, host: HostId) -> bool {
-        if self.rollout.binary(host).version > self.rollout.old {
+        if !self.rollout.is_old(host) {
             return false;
         }
         let is_needed = self.hosts.iter().flat_map(|it| &it.process).any(|process| {
             let (raft, id) = (process.server.raft(), id_of(host));
-            process.server.required_version() > self.rollout.old
+            process.server.required_version() > OLD
                 && (raft.membership().contains(id) || raft.learner() == Some(id))
         });
         let binary = &mut self.rollout.hosts[usize::from(host)];

@@ -7,7 +7,6 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Proposal, Statement};
 use crate::sim::check::Ending;
-use crate::sim::check::is_plain;
 use crate::sim::nemesis::Kinds;
 use crate::sim::workload::{Emphasis, TypedProfile};
 
@@ -91,16 +90,16 @@ fn the_default_seeds_use_every_type_in_every_way() {
             assert_eq!(world.step(), Ok(()), "seed {seed}");
             let mut servers = world.hosts.iter().flat_map(|it| &it.process).map(|it| &it.server);
             is_upgrade |= servers.any(|it| {
-                it.supported_version(it.raft().id()).is_some_and(|it| it < ClusterVersion::V6)
+                it.supported_version(it.raft().id()).is_some_and(|it| it < ClusterVersion::LATEST)
             });
         }
-        let has_version = world.hosts_at(ClusterVersion::V6) != 0;
+        let has_version = world.hosts_at(ClusterVersion::LATEST) != 0;
         seen.extend((has_version && is_upgrade).then(|| "upgrade".to_owned()));
         seen.extend((has_version && world.stats.installs > 0).then(|| "install".to_owned()));
         for entry in &world.clients.history {
             let Some(outcome) = &entry.outcome else { continue };
             collect_words(outcome, &mut seen);
-            let typed = entry.asked.proposal().filter(|it| !is_plain(it));
+            let typed = entry.asked.proposal().filter(|it| has_call(it));
             let situation = match (typed, outcome) {
                 (Some(Proposal::Transaction { .. }), Reply::NullList) => "abort",
                 (
@@ -123,11 +122,11 @@ fn the_default_seeds_run_scripts_groups_and_blocking_pops() {
     for seed in seeds_about(Emphasis::Jobs).take_while(|seed| *seed < 100) {
         let mut world = world_of(seed);
         let is_upgrade = world.rollout.is_under_way();
-        let is_upgrading = |world: &World| world.hosts_at(ClusterVersion::V6) == 0;
+        let is_upgrading = |world: &World| world.hosts_at(ClusterVersion::LATEST) == 0;
         while world.stats.steps < if is_upgrading(&world) { 15_000 } else { 4_000 } {
             assert_eq!(world.step(), Ok(()), "seed {seed}");
         }
-        let has_version = world.hosts_at(ClusterVersion::V6) != 0;
+        let has_version = world.hosts_at(ClusterVersion::LATEST) != 0;
         seen.extend((has_version && is_upgrade).then(|| "upgrade".to_owned()));
         seen.extend((has_version && world.stats.installs > 0).then(|| "install".to_owned()));
         let outcomes = world.clients.history.iter().filter_map(|entry| entry.outcome.as_ref());
@@ -147,4 +146,8 @@ fn the_default_seeds_run_scripts_groups_and_blocking_pops() {
     let wanted = words.split(' ').chain(["<keyed>"]);
     let missing: Vec<&str> = wanted.filter(|word| !seen.contains(*word)).collect();
     assert!(missing.is_empty(), "no run has {missing:?}");
+}
+
+fn has_call(proposal: &Proposal) -> bool {
+    proposal.statements().iter().any(|it| matches!(it.action, Action::Call(_) | Action::Script(_)))
 }

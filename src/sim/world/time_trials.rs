@@ -4,7 +4,7 @@
 
 use super::World;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::since;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{
@@ -54,18 +54,13 @@ impl World {
     /// `reader` learns of a lock late. Then all disks hang until the lock is overdue.
     fn watch_lock_from(&mut self, reader: HostId, prefers_field: bool) -> CheckResult {
         let Some((leader, _)) = self.view().leader_with_quorum() else { return Ok(()) };
-        // A leader sends its log time with a read index only from version 6 on.
-        if self.server(leader).cluster().version() < since::TIME_OF_DAY {
+        if self.server(leader).cluster().version() < ClusterVersion::OLDEST_SERVED {
             return Ok(());
         }
         self.trace(|| format!("TRIAL: {} reads a lock", id_of(reader)));
-        let has_version = |version| self.hosts_at(version) & (1 << reader) != 0;
-        let has_types = self.clients.typed.emphasis != Emphasis::Strings;
-        let lock = if has_types && prefers_field && has_version(since::FIELD_DEADLINES) {
-            Lock::field()
-        } else {
-            Lock::key(has_types && has_version(since::CALLS))
-        };
+        let has_version = self.hosts_at(ClusterVersion::OLDEST_SERVED) & (1 << reader) != 0;
+        let has_types = has_version && self.clients.typed.emphasis != Emphasis::Strings;
+        let lock = if has_types && prefers_field { Lock::field() } else { Lock::key(has_types) };
         let term = self.view().highest_term();
         let pause = if reader == leader { 0 } else { 60_000 };
         let resumes_at = self.host(reader).frozen_until.max(self.now + pause);

@@ -43,10 +43,7 @@ impl World {
 
     fn change_users(&mut self, host: HostId) {
         let process = self.hosts[usize::from(host)].running();
-        let has_version = process.server.check_users_supported().is_ok();
-        let Some(request) = self.user_requests.next_change(&process.state, has_version) else {
-            return;
-        };
+        let request = self.user_requests.next_change(&process.state);
         let text = describe::change(&request);
         self.trace(|| format!("a user sends to {}: {text}", id_of(host)));
         self.record_requests("A user", host, &text);

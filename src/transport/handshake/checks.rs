@@ -1,16 +1,15 @@
 //! Decides whether to accept a peer.
 
-use super::error::Refusal;
+use super::error::{Refusal, UPGRADE_STEP};
 use super::identity::{Identity, PeerHistory};
-use super::message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION, PeerReport};
+use super::message::{PEER_PROTOCOL_VERSION, PeerReport};
 use super::standing::Verdict;
 use crate::config::naming::{self, place};
 use crate::raft::types::ServerId;
 
 pub(super) fn check_version(theirs: u32) -> Result<(), Refusal> {
     let ours = PEER_PROTOCOL_VERSION;
-    let supported = OLDEST_PEER_PROTOCOL_VERSION..=ours;
-    if supported.contains(&theirs) { Ok(()) } else { Err(Refusal::Version { theirs, ours }) }
+    if theirs == ours { Ok(()) } else { Err(Refusal::Version { theirs, ours }) }
 }
 
 /// The acceptor's checks. `receiver` is the server that the dialler meant to reach.
@@ -95,8 +94,8 @@ fn check_cluster_version(peer: &PeerReport, history: &dyn PeerHistory) -> Result
     let required = history.cluster_versions().required;
     if supported < required {
         return Err(Refusal::History(format!(
-            "{server} is too old: it supports only cluster version {supported}, and the cluster is \
-             at version {required}. Upgrade {server}"
+            "{server} is too old: it supports only cluster version {supported}, and the cluster \
+             needs version {required}. Upgrade {server}. {UPGRADE_STEP}"
         )));
     }
     Ok(())

@@ -7,11 +7,18 @@ use thiserror::Error;
 use crate::config::naming::list;
 use crate::raft::types::ServerId;
 
+/// What a refusal of an older server advises.
+pub(super) const UPGRADE_STEP: &str = "From a release before 0.2.0, upgrade every server to 0.2.0 \
+                                       first, or stop all servers and start the new release";
+
 /// Why one server refuses another. The text is sent to the dialler, so both sides log it.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
-    /// The protocol versions are too far apart.
-    #[error("their peer-protocol version is {theirs}, ours is {ours}: upgrade the older one")]
+    /// The protocol versions differ.
+    #[error(
+        "their peer-protocol version is {theirs}, ours is {ours}: upgrade the older one. \
+         {UPGRADE_STEP}"
+    )]
     Version {
         /// The peer's.
         theirs: u32,
@@ -125,9 +132,6 @@ pub enum HandshakeError {
     /// The dialler has been told to try again with a proof.
     #[error("the peer has not proved the cluster's secret")]
     NeedsProof,
-    /// The peer supports only this older version. Retry with it.
-    #[error("the peer uses protocol version {0}")]
-    Older(u32),
     /// The peer refused this server. Its reason is escaped so that it cannot forge a log line.
     #[error("refused by the peer: {0}")]
     RefusedByPeer(String),

@@ -1,8 +1,7 @@
 //! Forwards a FAULT to another server's peer port.
 //!
 //! The request takes the place of the hello on a connection of its own, which ends with the reply.
-//! So it is authenticated like any peer connection, and an injected partition does not affect it. A
-//! server that does not know the request refuses its version, or closes the connection.
+//! So it is authenticated like any peer connection, and an injected partition does not affect it.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -16,9 +15,6 @@ use crate::config::limits::CLUSTER_NAME_BYTES_MAX;
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
 use crate::transport::frame::to_bytes;
-
-/// No server with an older protocol version knows the request.
-const SINCE_VERSION: u32 = 7;
 
 /// What one server asks of another about faults. Add variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +56,6 @@ pub(in crate::transport) fn request(
     let text = escape(&String::from_utf8_lossy(&reply.body));
     match reply.kind {
         FAULT_INJECTED => Ok(text),
-        REFUSAL if reply.version < SINCE_VERSION => Err(HandshakeError::Older(reply.version)),
         REFUSAL => Err(HandshakeError::RefusedByPeer(text)),
         _ => Err(HandshakeError::Malformed("not a reply to a fault")),
     }

@@ -1,8 +1,8 @@
 //! Inquiries: one request and one answer, on a connection of their own to a peer port.
 //!
 //! The request takes the place of the hello, so it is authenticated like any peer connection. It
-//! names places and the cluster of `cluster.toml`, because its sender may have no server id yet. A
-//! server that does not know inquiries closes the connection. The contents are opaque here.
+//! names places and the cluster of `cluster.toml`, because its sender may have no server id yet.
+//! The contents are opaque here.
 //!
 //! Request and answer may be longer than a packet. Each ends with a packet that is not full.
 
@@ -49,11 +49,11 @@ pub(crate) enum Topic {
     Relay,
     /// A server gathers its peers' reports for the dashboard.
     Report,
-    /// A server lists, kills or unblocks a peer's clients. Needs cluster version 7.
+    /// A server lists, kills or unblocks a peer's clients.
     Clients,
     /// A server reports that it is overloaded.
     Overload,
-    /// The leader is about to remove the receiver. Needs cluster version 9.
+    /// The leader is about to remove the receiver.
     Removal,
 }
 
@@ -165,7 +165,7 @@ pub(in crate::transport) fn refuse_hello(
     if packet.kind != HELLO {
         return Err(HandshakeError::Malformed("neither a hello nor an inquiry"));
     }
-    let hello = message::decode_hello(packet.version, &packet.body)?.0;
+    let hello = message::decode_hello(&packet.body)?.0;
     let dialler = hello.identity;
     authenticate(channel, dialler.server, deadline)?;
     let cluster = super::configured_id(&dialler.cluster_id);

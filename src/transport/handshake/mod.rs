@@ -14,9 +14,8 @@
 //! Inside TLS, the id that a peer claims must be the one in its certificate. Without TLS, a cluster
 //! with a password first demands a [`proof`].
 //!
-//! Two servers use the older one's protocol version, if both support it, so a cluster can
-//! be upgraded one server at a time. The dialler starts with its own version. If an older server
-//! refuses it, `dial` retries in that server's version. A welcome has the version of its hello.
+//! A server speaks one protocol version, which the last release speaks too. So a cluster can be
+//! upgraded one server at a time, and one release at a time.
 
 mod checks;
 mod error;
@@ -32,8 +31,8 @@ pub(super) mod wire;
 use std::time::{Duration, Instant};
 
 use super::channel::Channel;
-use super::secure::{check_sender, is_closed};
-use crate::config::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_BYTES_MAX, HANDSHAKE_MS_MAX};
+use super::secure::check_sender;
+use crate::config::limits::{CLUSTER_NAME_BYTES_MAX, HANDSHAKE_MS_MAX};
 use crate::raft::types::ServerId;
 use crate::transport::frame::to_bytes;
 use checks::{check_hello, check_replacements, check_version, check_welcome, conclude};
@@ -46,35 +45,26 @@ pub use error::{HandshakeError, Refusal};
 pub(crate) use fault::ClusterFault;
 pub use identity::{ClusterVersions, Identity, PeerHistory, Run};
 pub use introduction::Introduction;
-pub use message::{OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION};
+pub use message::PEER_PROTOCOL_VERSION;
 pub use standing::{LogState, Standing, Verdict};
 
 /// The time allowed for a whole handshake, during which the acceptor may sync a file.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(HANDSHAKE_MS_MAX);
 
-/// Runs the dialler's side in the given protocol version, and returns the peer's identity. Changes
-/// the socket's timeouts.
+/// Runs the dialler's side, and returns the peer's identity. Changes the socket's timeouts.
 pub fn initiate(
     channel: Channel<'_>,
-    version: u32,
     ours: &Identity,
     receiver: ServerId,
     history: &dyn PeerHistory,
     deadline: Instant,
 ) -> Result<Identity, HandshakeError> {
     assert!(ours.cluster_id.len() <= CLUSTER_NAME_BYTES_MAX, "the configuration bounds its length");
-    let body = message::encode_hello(version, ours, receiver, history);
-    let is_long = body.len() > HANDSHAKE_BYTES_MAX;
-    wire::send(channel, &Packet { version, kind: HELLO, body }, deadline)?;
-    let reply = match wire::receive(channel, deadline) {
-        // An older server closes the connection at a long hello, without naming its version.
-        Err(error) if is_long && is_closed(&error) => return Err(HandshakeError::Older(7)),
-        reply => reply?,
-    };
-    if reply.kind == REFUSAL {
-        if reply.version < version && check_version(reply.version).is_ok() {
-            return Err(HandshakeError::Older(reply.version));
-        }
+    let body = message::encode_hello(ours, receiver, history);
+    wire::send(channel, &Packet { version: PEER_PROTOCOL_VERSION, kind: HELLO, body }, deadline)?;
+    let reply = wire::receive(channel, deadline)?;
+    // A later release knows best how to upgrade to it, so its own refusal is reported.
+    if reply.kind == REFUSAL && reply.version >= PEER_PROTOCOL_VERSION {
         let text = escape(&String::from_utf8_lossy(&reply.body));
         if let Some(verdict) = Verdict::of_text(&text) {
             history.observe(receiver, verdict, None);
@@ -96,7 +86,7 @@ pub fn initiate(
     if reply.kind != WELCOME {
         return Err(HandshakeError::Malformed("neither a welcome nor a refusal"));
     }
-    let peer = message::decode_welcome(version, &reply.body)?;
+    let peer = message::decode_welcome(&reply.body)?;
     check_sender(channel, peer.identity.server)?;
     let checked = check_welcome(&peer, receiver, ours, history);
     let (verdict, checked) = conclude(checked, Verdict::Connected, &peer, history);
@@ -129,7 +119,7 @@ pub(super) fn answer_hello(
     if kind != HELLO {
         return Err(HandshakeError::Malformed("not a hello"));
     }
-    let (peer, receiver) = message::decode_hello(version, &body)?;
+    let (peer, receiver) = message::decode_hello(&body)?;
     authenticate(channel, peer.identity.server, deadline)?;
     let dialler = peer.identity.server;
     let report = |verdict: Option<Verdict>| {
@@ -148,7 +138,7 @@ pub(super) fn answer_hello(
     if let Err(refusal) = checked {
         return Err(refuse(refusal, report(verdict)));
     }
-    let body = message::encode_welcome(version, ours, dialler, history);
+    let body = message::encode_welcome(ours, dialler, history);
     wire::send(channel, &Packet { version, kind: WELCOME, body }, deadline)?;
     Ok(peer)
 }

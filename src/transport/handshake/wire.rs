@@ -15,8 +15,8 @@ use crate::transport::channel::Channel;
 use crate::transport::secure::TlsFailure;
 use crate::transport::socket;
 
-/// Maximum body size of a hello or a welcome since protocol version 8: the longest cluster name,
-/// 255 voters with the highest ids, and three addresses of the maximum length.
+/// Maximum body size of a hello or a welcome: the longest cluster name, 255 voters with the highest
+/// ids, and three addresses of the maximum length.
 const HELLO_BYTES_MAX: usize = 4096;
 
 /// No Redis client or browser begins a connection with these bytes.
@@ -35,7 +35,7 @@ pub(super) const FAULT_INJECTED: u8 = 6;
 /// Part of an inquiry, instead of a hello, and part of its answer.
 pub(in crate::transport) const INQUIRY: u8 = 7;
 pub(super) const ANSWER: u8 = 8;
-/// Part of the proof that may precede all of these, from cluster version 9 on.
+/// Part of the proof that may precede all of these.
 pub(super) const PROOF: u8 = 9;
 
 pub(in crate::transport) struct Packet {
@@ -52,12 +52,8 @@ impl Packet {
     }
 }
 
-fn bytes_max(version: u32, kind: u8) -> usize {
-    if version >= 8 && matches!(kind, HELLO | WELCOME) {
-        HELLO_BYTES_MAX
-    } else {
-        HANDSHAKE_BYTES_MAX
-    }
+fn bytes_max(kind: u8) -> usize {
+    if matches!(kind, HELLO | WELCOME) { HELLO_BYTES_MAX } else { HANDSHAKE_BYTES_MAX }
 }
 
 pub(super) fn send(
@@ -66,7 +62,7 @@ pub(super) fn send(
     deadline: Instant,
 ) -> Result<(), HandshakeError> {
     let Packet { version, kind, body } = packet;
-    if body.len() > bytes_max(*version, *kind) {
+    if body.len() > bytes_max(*kind) {
         return Err(HandshakeError::Malformed("it is too long"));
     }
     let length = u16::try_from(body.len()).expect("the limits fit in 16 bits");
@@ -120,7 +116,7 @@ pub(in crate::transport) fn receive(
     read_up_to(channel, HEADER_BYTES, &mut bytes, deadline)?;
     let length = usize::from(u16::from_le_bytes([bytes[13], bytes[14]]));
     let version = u32::from_le_bytes([bytes[8], bytes[9], bytes[10], bytes[11]]);
-    if length > bytes_max(version, bytes[12]) {
+    if length > bytes_max(bytes[12]) {
         return Err(HandshakeError::Malformed("it is too long"));
     }
     read_up_to(channel, HEADER_BYTES + length + CRC_BYTES, &mut bytes, deadline)?;

@@ -103,8 +103,7 @@ pub(super) fn initiate(
         Ok(byte) if tls::is_handshake(byte) || byte == ALERT => {
             complete(connection.into(), socket, deadline).map(Some)
         }
-        // An older server closes the connection without a reply.
-        Err(error) if !is_closed(&error) => Err(error),
+        Err(error) => Err(error),
         _ if settings.is_required => Err(TlsFailure::NoAnswer.into()),
         _ => Ok(None),
     }

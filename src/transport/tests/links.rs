@@ -318,11 +318,6 @@ fn a_server_of_another_membership_is_refused() {
 
 /// The hello that `dialler` sends to server 2.
 fn hello_bytes(dialler: &Identity) -> Vec<u8> {
-    hello_bytes_in(handshake::PEER_PROTOCOL_VERSION, dialler)
-}
-
-/// The same in the given protocol version.
-fn hello_bytes_in(version: u32, dialler: &Identity) -> Vec<u8> {
     let (mut listener, address) = listener();
     let dialler = dialler.clone();
     thread::scope(|scope| {
@@ -331,7 +326,6 @@ fn hello_bytes_in(version: u32, dialler: &Identity) -> Vec<u8> {
             let deadline = Instant::now() + TIMEOUT;
             handshake::initiate(
                 Channel::plain(&stream),
-                version,
                 &dialler,
                 ServerId(2),
                 &NoHistory,
@@ -379,52 +373,6 @@ fn another_version_is_refused() {
     assert_names(&dialler_error, &error, &["77", "ours is 8"]);
 }
 
-/// A rolling upgrade: an older dialler is answered in its own version, and an older acceptor is
-/// dialled again in its version.
-#[test]
-fn the_previous_version_is_supported() {
-    let bytes = hello_bytes_in(6, &identity("a", 1));
-    let ((answer, _open), inbound) = connect(|at| {
-        let mut stream = TcpStream::connect(at).expect("the server is listening");
-        stream.write_all(&bytes).expect("the peer is reading");
-        let mut header = [0; 12];
-        stream.read_exact(&mut header).expect("an answer");
-        (header, stream)
-    });
-    let older = identity("a", 1);
-    assert_eq!(inbound.expect("the handshake succeeds").peer, older);
-    assert_eq!(answer[8..12], 6_u32.to_le_bytes());
-
-    let (mut listener, address) = listener();
-    let (dialled, mut inbound) = thread::scope(|scope| {
-        let dialler = scope.spawn(|| {
-            let ours = identity("a", 1);
-            dial(&address, None, CONNECT_TIMEOUT, &ours, ServerId(2), &NoHistory)
-        });
-        // The older version refuses every other one, and says which is its own.
-        let (mut stream, _) = accept(&mut listener);
-        let mut header = [0; 12];
-        stream.read_exact(&mut header).expect("a hello");
-        assert_eq!(header[8..12], 8_u32.to_le_bytes());
-        let mut refusal = [&b"RAFTPEER"[..], &6_u32.to_le_bytes(), &[3, 0, 0], &[0; 4]].concat();
-        refusal = with_version(refusal, 6);
-        stream.write_all(&refusal).expect("the peer is reading");
-        let (stream, _) = accept(&mut listener);
-        let ours = identity("a", 2);
-        let inbound = accept_peer(stream, &ours, &[ServerId(1)], &NoHistory);
-        (
-            dialler.join().expect("no panic").expect("it is reached"),
-            inbound.expect("the handshake succeeds"),
-        )
-    });
-    assert_eq!((dialled.version, &dialled.peer.membership), (6, &older.membership));
-    assert_eq!(inbound.peer, older);
-    let link = PeerLink::default();
-    link.install(dialled.stream, None);
-    assert!(matches!(send(&link, &frame(7)), Sent::All));
-    assert_eq!(next(&mut inbound).expect("a frame"), frame(7));
-}
-
 /// A history that accepts all, in a cluster at version 2. It remembers what the peer supports.
 #[derive(Default)]
 struct Upgraded(std::sync::atomic::AtomicU32);
@@ -456,7 +404,7 @@ fn a_peer_below_the_cluster_version_is_refused() {
     };
     let acceptor = Upgraded::default();
     let (dialled, inbound) = connect_to(&theirs, &acceptor, |at| dial_with(at, &NoHistory));
-    let words = ["n1 is too old", "the cluster is at version 2"];
+    let words = ["n1 is too old", "needs version 2", "upgrade every server to 0.2.0 first"];
     assert_names(&dialled.expect_err("refused"), &inbound.expect_err("refused"), &words);
     assert_eq!(acceptor.0.into_inner(), 1);
 

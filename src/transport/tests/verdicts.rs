@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use crate::raft::types::ServerId;
 use crate::transport::channel::Channel;
 use crate::transport::handshake::{
-    self, ClusterVersions, Identity, PEER_PROTOCOL_VERSION, PeerHistory, Run, Standing, Verdict,
+    self, ClusterVersions, Identity, PeerHistory, Run, Standing, Verdict,
 };
 
 /// One end of a handshake, in a cluster whose initial members are 1, 2 and 3.
@@ -76,8 +76,8 @@ fn refuse(dialler: Side, acceptor: Side, words: &str) -> [Option<Verdict>; 2] {
         drop(super::accept_peer(stream, &acceptor.identity, &[from], &acceptor));
         acceptor.verdict.get()
     });
-    let (version, ours) = (PEER_PROTOCOL_VERSION, &dialler.identity);
-    let error = handshake::initiate(Channel::plain(&stream), version, ours, to, &dialler, deadline);
+    let ours = &dialler.identity;
+    let error = handshake::initiate(Channel::plain(&stream), ours, to, &dialler, deadline);
     let error = error.expect_err("a refusal").to_string();
     assert!(error.contains(words), "{error}");
     [dialler.verdict.get(), accepting.join().expect("no panic")]

@@ -11,7 +11,7 @@ mod info;
 mod load;
 mod metrics;
 mod ports;
-mod releases;
+mod release;
 mod security;
 mod stream;
 mod system;
@@ -36,7 +36,7 @@ pub use info::{info_field, info_number};
 pub use load::{Load, StopOnDrop};
 pub use metrics::Metrics;
 pub use ports::{free_base_port, free_ports};
-pub use releases::{Release, releases};
+pub use release::last_release;
 pub use security::PASSWORD;
 pub use stream::Stream;
 #[cfg(target_os = "linux")]

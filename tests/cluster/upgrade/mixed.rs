@@ -33,8 +33,8 @@ pub struct MixedCluster {
 }
 
 impl MixedCluster {
-    /// Starts the members with the old binary. They compact their logs several times a second.
-    pub fn start(old_binary: PathBuf) -> MixedCluster {
+    /// Initializes the members with the old binary. They compact their logs several times a second.
+    pub fn prepare(old_binary: PathBuf) -> MixedCluster {
         let cluster = Cluster::prepare(JOINER);
         let often = "segment_bytes = 65536\nsnapshot_entries = 200\nlog_tail_bytes = 16384";
         cluster.set("storage", often);
@@ -42,8 +42,15 @@ impl MixedCluster {
         mixed.cluster.list_servers(MEMBERS);
         MEMBERS.into_iter().for_each(|id| mixed.init_old(id, &[]));
         mixed.cluster.list_servers(1..=JOINER);
+        mixed
+    }
+
+    pub fn start(old_binary: PathBuf) -> MixedCluster {
+        let mixed = MixedCluster::prepare(old_binary);
         MEMBERS.into_iter().for_each(|id| mixed.serve(id, Build::Old));
-        mixed.cluster.leader();
+        mixed.wait_until("the old version", &MEMBERS, || {
+            MEMBERS.iter().all(|id| mixed.number(*id, "cluster_version") == 9)
+        });
         mixed
     }
 

@@ -1,14 +1,13 @@
 #!/usr/bin/env python3
-"""What a release from 0.1.4 on has served, the new build serves with the same reply or exit code.
+"""What the last release has served, the new build serves with the same reply or exit code.
 
 Each binary gets the same seeded work, one request at a time, on a small and on a large server.
-`.ci/soak old-builds` builds the releases, and RAFT_CLUSTER_BINARY names the new build.
+`.ci/soak old-builds` builds the release, and RAFT_CLUSTER_BINARY names the new build.
 """
 
 import argparse
 import contextlib
 import hashlib
-import itertools
 import os
 import random
 import re
@@ -27,16 +26,8 @@ MIB = 1 << 20
 SETTINGS = "[limits]\nrequest_deadline_ms = 60000"
 IMPORT_USER = "ACL SETUSER reader on nopass +@read +@connection +info ~*"
 
-# The steps for which a release gave a wrong result, and why that result was wrong.
-CORRECTED = {
-    "INFO SENTINEL": "clients took the server for a Sentinel",
-}
-
 # With these errors a server declines a valid request, so a later build may serve it.
 DECLINED = re.compile(rb"OOM|NOSPACE|TOOBIG|TRYAGAIN|ERR this long read")
-
-# The commands of cluster version 9, which the releases before 0.2.0 lack.
-UNRELEASED = re.compile(r"GEO.*|HP?(EXPIRE.*|TTL)|HPERSIST|HGETDEL|HGETEX|HSETEX|MSETEX")
 
 
 class Run:
@@ -68,8 +59,7 @@ class Run:
             assert reply[0] != "-", reply
 
     def draw(self, count):
-        commands = Commands(self.random).sequence(count)
-        return [it for it in commands if not UNRELEASED.fullmatch(it[0])]
+        return Commands(self.random).sequence(count)
 
     def random_commands(self):
         commands = self.draw(3000)
@@ -178,13 +168,13 @@ class Run:
             self.record(f"the keys of {file}", sorted(servers.contents(self.port).items()))
 
     def imports(self):
-        for name, binary in releases():
-            with servers.Cluster(1, program=binary) as source:
-                servers.Client(source.ports[0]).pipeline([("SET", name, 1), IMPORT_USER.split()])
-                for user in ["default", "reader"]:
-                    url = f"redis://127.0.0.1:{source.ports[0]}"
-                    self.tool(f"import from {name} as {user}", "import", url, "--source-user", user)
-                    self.record(f"its key, {name} {user}", self.client.call("GETDEL", name))
+        name, binary = last_release()
+        with servers.Cluster(1, program=binary) as source:
+            servers.Client(source.ports[0]).pipeline([("SET", name, 1), IMPORT_USER.split()])
+            for user in ["default", "reader"]:
+                url = f"redis://127.0.0.1:{source.ports[0]}"
+                self.tool(f"import from {name} as {user}", "import", url, "--source-user", user)
+                self.record(f"its key, {name} {user}", self.client.call("GETDEL", name))
 
 
 PARTS = [Run.sorts, Run.random_commands, Run.values, Run.long_reads, Run.scripts]
@@ -192,10 +182,11 @@ PARTS += [Run.feeds_and_bursts, Run.half_closed_connections, Run.locks, Run.copi
 PARTS += [Run.paused_readers]
 
 
-def releases():
-    lines = (servers.ROOT / "tests/data/releases.txt").read_text().splitlines()
-    lines = itertools.dropwhile(lambda it: " 0.1.4 " not in it, lines)
-    return [(it[1], servers.TARGET / "released" / it[0]) for it in map(str.split, lines)]
+def last_release():
+    """Its name and its binary."""
+    line = (servers.ROOT / "tests/data/releases.txt").read_text().splitlines()[-1]
+    commit, name, _ = line.split()
+    return name, servers.TARGET / "released" / commit
 
 
 def run_all(program, memory_mib, seed):
@@ -217,13 +208,13 @@ def main():
         if memory_mib == 1024 and (declined := new.results.keys() - new.served):
             failures += 1
             print(f"FAILED  a large server declines {sorted(declined)}")
-        for name, program in releases():
-            old = run_all(program, memory_mib, seed)
-            steps = [it for it in old.results if it in old.served and it not in CORRECTED]
-            for step in (it for it in steps if old.results[it] != new.results[it]):
-                failures += 1
-                print(f"FAILED  {step}\n  {name} {old.results[step]}\n  now   {new.results[step]}")
-            print(f"seed {seed}, {memory_mib} MiB: {len(steps)} steps of {name}", flush=True)
+        name, program = last_release()
+        old = run_all(program, memory_mib, seed)
+        steps = [it for it in old.results if it in old.served]
+        for step in (it for it in steps if old.results[it] != new.results[it]):
+            failures += 1
+            print(f"FAILED  {step}\n  {name} {old.results[step]}\n  now   {new.results[step]}")
+        print(f"seed {seed}, {memory_mib} MiB: {len(steps)} steps of {name}", flush=True)
     return 1 if failures else 0
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Beside idle connections, a distant client uploads about as fast as with the best release.
+"""Beside idle connections, a distant client uploads about as fast as with the last release.
 
 The program runs in a network namespace of its own. A TUN device stands in for the long link,
 because a relay would hide the server's TCP window from the client.
@@ -17,7 +17,7 @@ import threading
 import time
 
 import servers
-from released import releases
+from released import last_release
 
 ROUND_TRIP_SECONDS = 0.04
 NEAR, FAR = "192.0.2.1", "192.0.2.2"
@@ -76,12 +76,12 @@ def main():
     failures = 0
     for memory_mib in [512, 1024]:
         seconds = distant_seconds(None, memory_mib)
-        for name, program in releases():
-            old_seconds = distant_seconds(program, memory_mib)
-            is_slow = seconds > SLOWDOWN_MAX * old_seconds
-            failures += is_slow
-            result = f"{memory_mib} MiB: {seconds:.2f} s, and {old_seconds:.2f} s with {name}"
-            print(f"FAILED  {result}" if is_slow else result, flush=True)
+        name, program = last_release()
+        old_seconds = distant_seconds(program, memory_mib)
+        is_slow = seconds > SLOWDOWN_MAX * old_seconds
+        failures += is_slow
+        result = f"{memory_mib} MiB: {seconds:.2f} s, and {old_seconds:.2f} s with {name}"
+        print(f"FAILED  {result}" if is_slow else result, flush=True)
     return 1 if failures else 0
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""With a slow disk or many cores, a request is about as fast as with the best release.
+"""With a slow disk or many cores, a request is about as fast as with the last release.
 
 A machine with few cores and a fast disk hides it if a request waits for another client's sync, or
 wakes every thread. Preloaded libraries stand in for the other hosts.
@@ -16,7 +16,7 @@ import tempfile
 import time
 
 import servers
-from released import releases
+from released import last_release
 
 HOSTS = {"syncs of 5 ms": "redis/slow_disk.c", "16 cores": "laptop/cores.c"}
 REQUESTS = [("GET", "page"), ("SET", "page", 1), ("PUBLISH", "news", 1)]
@@ -81,7 +81,7 @@ def measure(library):
     """The best round of each step and build. The builds take turns, in case the machine is busy."""
     results = collections.defaultdict(dict)
     with contextlib.ExitStack() as stack:
-        programs = [("now", None), *releases()]
+        programs = [("now", None), last_release()]
         builds = {name: stack.enter_context(serving(it, library)) for name, it in programs}
         for case, _, name in itertools.product(NEIGHBOURS, range(ROUNDS), builds):
             port, pool = builds[name]

@@ -2,7 +2,7 @@
 """What a release delivered to many clients within its memory, the new build delivers too.
 
 Each load of a seeded grid runs on a new server. If the new build loses a reply or a message, the
-releases get the same load. The new build must also report no problem for settings that they accept.
+last release gets the same load. The new build must also report no problem for settings it accepts.
 """
 
 import argparse
@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import servers
-from released import MIB, releases
+from released import MIB, last_release
 
 SETTINGS = "[limits]\nrequest_deadline_ms = 20000"
 
@@ -182,7 +182,8 @@ def compare_load(load):
     if missing and load in KNOWN_LOADS:
         yield "release 0.1.4 is known to deliver everything"
         return
-    for name, program in releases() if missing else []:
+    if missing:
+        name, program = last_release()
         old_missing, old_mib = run(load, program)
         print(f"  {name}: {old_missing} missing, {old_mib} MiB", flush=True)
         if old_missing == 0 and old_mib <= USABLE * load.memory_mib:
@@ -215,7 +216,8 @@ def problems(program, settings, memory_mib):
 def compare_settings(settings):
     for memory_mib in [128, 512, 2048, 4096, 6144, 16 << 10, 64 << 10]:
         new = problems(None, settings, memory_mib)
-        for name, program in releases() if new else []:
+        if new:
+            name, program = last_release()
             if added := new - problems(program, settings, memory_mib):
                 yield f"{name} does not report {added} for {settings!r} with {memory_mib} MiB"
 

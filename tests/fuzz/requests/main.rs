@@ -10,15 +10,12 @@
 
 mod rights;
 
-use std::sync::Arc;
-
 use fastrand::Rng;
 use peak_alloc::PeakAlloc;
 use raft_server::internals::kv::bytes::Bytes;
 use raft_server::internals::kv::cluster::ClusterVersion;
 use raft_server::internals::kv::reply::Reply;
 use raft_server::internals::kv::store::Change;
-use raft_server::internals::node::ext::scripts::cache::Scripts;
 use raft_server::internals::protocol::session::Step;
 use raft_server::internals::protocol::types::ClientRequest;
 use raft_server::internals::protocol::{Limits, Protocol, Session};
@@ -224,7 +221,7 @@ fn run_session(
     encoded: &mut Vec<u8>,
 ) {
     let limits = Limits { transaction_commands: 3, ..Limits::default() };
-    let mut session = Session::new(1, String::new(), limits, Arc::new(Scripts::default()));
+    let mut session = Session::new(1, String::new(), limits);
     session.set_cluster_version(ClusterVersion::LATEST);
     login.start(&mut session);
     let mut rest = bytes;

@@ -74,7 +74,6 @@ fn is_within(request: &ClientRequest, is_filtered: bool) -> bool {
     };
     match request {
         ClientRequest::Watch { keys, .. } => keys.iter().all(|key| **key == *KEY.as_bytes()),
-        ClientRequest::MemoryUsage { key, .. } => **key == *KEY.as_bytes(),
         ClientRequest::Server(
             ServerCommand::Feed(_) | ServerCommand::Introspect(Introspection::Log { .. }),
         ) => false,

@@ -1,4 +1,4 @@
-//! The packets of the handshake, in each supported protocol version.
+//! The packets of the handshake.
 
 use std::cell::Cell;
 use std::io::{Read, Write};
@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use raft_server::internals::transport::channel::Channel;
 use raft_server::internals::transport::handshake::{
-    self, ClusterVersions, HandshakeError, Identity, Introduction, OLDEST_PEER_PROTOCOL_VERSION,
-    PEER_PROTOCOL_VERSION, PeerHistory, Run, Standing, Verdict,
+    self, ClusterVersions, HandshakeError, Identity, Introduction, PeerHistory, Run, Standing,
+    Verdict,
 };
 use raft_server::internals::transport::listener::Opening;
 use raft_server::raft::types::ServerId;
@@ -52,9 +52,6 @@ struct History {
     refuses: bool,
     met_us: Cell<Option<Run>>,
     observed: Cell<Option<(ServerId, Verdict, Option<Standing>)>>,
-    requires_version_2: bool,
-    /// The length by which the introduction is extended.
-    host_bytes: usize,
 }
 
 impl PeerHistory for History {
@@ -68,7 +65,7 @@ impl PeerHistory for History {
     }
 
     fn cluster_versions(&self) -> ClusterVersions {
-        ClusterVersions { supported: 2, required: if self.requires_version_2 { 2 } else { 1 } }
+        ClusterVersions { supported: 2, required: 2 }
     }
 
     fn standing(&self, _: ServerId) -> Option<Standing> {
@@ -76,9 +73,7 @@ impl PeerHistory for History {
     }
 
     fn introduction(&self, _: ServerId) -> Option<Introduction> {
-        let mut introduction = introduction();
-        introduction.peer.insert_str(0, &"p".repeat(self.host_bytes));
-        Some(introduction)
+        Some(introduction())
     }
 
     fn observe(&self, peer: ServerId, verdict: Verdict, theirs: Option<Standing>) {
@@ -105,16 +100,9 @@ fn exchange(
     (outcome, sent)
 }
 
-fn dial(version: u32, history: &History, reply: &[u8]) -> (Outcome, Vec<u8>) {
+fn dial(history: &History, reply: &[u8]) -> (Outcome, Vec<u8>) {
     exchange(reply, |stream, deadline| {
-        handshake::initiate(
-            Channel::plain(stream),
-            version,
-            &identity(DIALLER),
-            ACCEPTOR,
-            history,
-            deadline,
-        )
+        handshake::initiate(Channel::plain(stream), &identity(DIALLER), ACCEPTOR, history, deadline)
     })
 }
 
@@ -128,76 +116,45 @@ fn accept(history: &History, hello: &[u8]) -> (Outcome, Vec<u8>) {
 #[test]
 fn hellos_and_welcomes_keep_their_bytes() {
     let mut differences = Differences::default();
-    for version in OLDEST_PEER_PROTOCOL_VERSION..=PEER_PROTOCOL_VERSION {
-        let history = || History { requires_version_2: version >= 7, ..History::default() };
-        let (dialler, acceptor) = (history(), history());
-        let labels = [format!("hello-{version}"), format!("welcome-{version}")];
-        let [hello, welcome] = labels.each_ref().map(|label| pinned(FILE, label));
-        let (dialled, sent_hello) = dial(version, &dialler, &welcome);
-        let (accepted, sent_welcome) = accept(&acceptor, &sent_hello);
-        if !(differences.compare(&labels[0], &sent_hello, &hello)
-            & differences.compare(&labels[1], &sent_welcome, &welcome))
-        {
-            continue;
-        }
-        assert_eq!(dialled.expect("a valid welcome"), identity(ACCEPTOR));
-        assert_eq!(accepted.expect("a valid hello"), identity(DIALLER));
-        for history in [dialler, acceptor] {
-            assert_eq!(history.met_us.get(), Some(LAST_MET));
-            let (_, _, theirs) = history.observed.take().expect("a completed handshake");
-            assert_eq!(theirs, (version >= 7).then(standing));
-        }
-    }
+    let (dialler, acceptor) = (History::default(), History::default());
+    let [hello, welcome] = ["hello-8", "welcome-8"].map(|label| pinned(FILE, label));
+    let (dialled, sent_hello) = dial(&dialler, &welcome);
+    let (accepted, sent_welcome) = accept(&acceptor, &sent_hello);
+    differences.compare("hello-8", &sent_hello, &hello);
+    differences.compare("welcome-8", &sent_welcome, &welcome);
     differences.assert_none();
+
+    assert_eq!(dialled.expect("a valid welcome"), identity(ACCEPTOR));
+    assert_eq!(accepted.expect("a valid hello"), identity(DIALLER));
+    for history in [dialler, acceptor] {
+        assert_eq!(history.met_us.get(), Some(LAST_MET));
+        let (_, _, theirs) = history.observed.take().expect("a completed handshake");
+        assert_eq!(theirs, Some(standing()));
+    }
 }
 
 #[test]
 fn refusals_keep_their_bytes() {
-    let mut differences = Differences::default();
-    for (version, label) in [(6, "refusal-8"), (7, "refusal-with-report-8")] {
+    let report = (ACCEPTOR, Verdict::Conflict, Some(standing()));
+    for (label, observed) in [("refusal-8", None), ("refusal-with-report-8", Some(report))] {
         let dialler = History::default();
-        let (outcome, hello) = dial(version, &dialler, &pinned(FILE, label));
-        let (_, refusal) = accept(&History { refuses: true, ..History::default() }, &hello);
-        if differences.compare(label, &refusal, &pinned(FILE, label)) {
-            assert!(matches!(outcome, Err(HandshakeError::RefusedByPeer(text)) if text == "no"));
-            let report = (ACCEPTOR, Verdict::Conflict, Some(standing()));
-            assert_eq!(dialler.observed.take(), (version >= 7).then_some(report));
-        }
+        let (outcome, _) = dial(&dialler, &pinned(FILE, label));
+        assert!(matches!(outcome, Err(HandshakeError::RefusedByPeer(text)) if text == "no"));
+        assert_eq!(dialler.observed.take(), observed);
     }
-    differences.assert_none();
+    let acceptor = History { refuses: true, ..History::default() };
+    let (_, refusal) = accept(&acceptor, &pinned(FILE, "hello-8"));
+    assert_eq!(refusal, pinned(FILE, "refusal-with-report-8"));
 }
 
-/// That is how a dialler learns that it must retry in the older version.
+/// Release 0.1.0 speaks version 6. It logs the text of a refusal in any version.
 #[test]
-fn the_refusal_of_an_older_server_reveals_its_version() {
-    for older in [6, 7] {
-        let refusal = pinned(FILE, &format!("refusal-{older}"));
-        let (outcome, _) = dial(PEER_PROTOCOL_VERSION, &History::default(), &refusal);
-        assert!(matches!(outcome, Err(HandshakeError::Older(it)) if it == older), "{outcome:?}");
-    }
-}
-
-#[test]
-fn the_report_of_an_older_server_is_understood() {
-    let dialler = History::default();
-    let (outcome, _) = dial(7, &dialler, &pinned(FILE, "refusal-with-report-7"));
-    assert!(matches!(outcome, Err(HandshakeError::RefusedByPeer(text)) if text == "no"));
-    assert_eq!(dialler.observed.take(), Some((ACCEPTOR, Verdict::Conflict, Some(standing()))));
-}
-
-/// A server of version 7 closes the connection at a hello of more than 512 bytes.
-#[test]
-fn a_long_hello_that_gets_no_reply_is_repeated_in_the_older_version() {
-    let largest = Identity {
-        cluster_id: "c".repeat(raft_server::internals::config::limits::CLUSTER_NAME_BYTES_MAX),
-        membership: (1..=255).map(ServerId).collect(),
-        ..identity(DIALLER)
-    };
-    for (host_bytes, is_long) in [(1, false), (250, true)] {
-        let history = History { host_bytes, ..History::default() };
-        let (outcome, _) = exchange(&[], |stream, deadline| {
-            handshake::initiate(Channel::plain(stream), 8, &largest, ACCEPTOR, &history, deadline)
-        });
-        assert_eq!(matches!(outcome, Err(HandshakeError::Older(7))), is_long, "{outcome:?}");
+fn both_sides_learn_how_to_upgrade_from_an_older_protocol() {
+    let advice = "upgrade every server to 0.2.0 first, or stop all servers";
+    let (accepted, refusal) = accept(&History::default(), &pinned(FILE, "hello-6"));
+    let (dialled, _) = dial(&History::default(), &pinned(FILE, "refusal-6"));
+    let errors = [accepted, dialled].map(|it| it.expect_err("it is refused").to_string());
+    for text in errors.into_iter().chain([String::from_utf8_lossy(&refusal).into_owned()]) {
+        assert!(text.contains("version is 6, ours is 8") && text.contains(advice), "{text}");
     }
 }

@@ -59,7 +59,7 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                 Some(("eval", json)) => encoding::encode(&eval(json), revision),
                 Some(("function", json)) => encoding::encode(&function(json), revision),
                 Some(("fcall", json)) => encoding::encode(&fcall(json), revision),
-                _ => encoding::encode(&writes::parse_version_1(json), revision),
+                _ => writes::encode_version_1(json, revision),
             };
             encoding::tag(&mut command, request, low_water_mark);
             command

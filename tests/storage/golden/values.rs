@@ -129,7 +129,10 @@ fn a_request_is_a_header_followed_by_a_revision_a_tag_and_a_body() {
             |it| (encoding::encode_user_change(&it, revision), EntryBody::UserChange(header, it));
         for pin in pins("commands.txt") {
             let ((mut entry, body), tag): (_, &[u8]) = match pin.label.split_once("::") {
-                Some(("Write", _)) => (write(writes::parse_version_1(&pin.json)), &[]),
+                Some(("Write", _)) => {
+                    let body = EntryBody::Proposal(header, writes::parse_version_1(&pin.json));
+                    ((writes::encode_version_1(&pin.json, revision), body), &[])
+                }
                 Some(("Command", _)) => (write(writes::single(parse(&pin))), &[0]),
                 Some(("Proposal", _)) => (write(writes::parse_general(&pin.json)), &proposal_tag),
                 Some(("UserChange", _)) => (change(parse(&pin)), &change_tag),

@@ -1,8 +1,9 @@
 //! The JSON in which the golden files describe a write.
 
+use byteview::ByteView;
 use raft_server::internals::kv::bytes::Bytes;
 use raft_server::internals::kv::database::Database;
-use raft_server::internals::kv::request::{Action, Command, Proposal, Statement, Watch};
+use raft_server::internals::kv::request::{Action, Command, Proposal, Statement, Watch, encoding};
 use serde::Deserialize;
 
 /// A write that cluster version 1 can execute. It has no databases.
@@ -28,6 +29,22 @@ pub fn single(command: Command) -> Proposal {
 
 pub fn once(client: Bytes, sequence: u64, command: Command) -> Proposal {
     Proposal::Once { client, sequence, statement: Statement::in_first(Action::Command(command)) }
+}
+
+/// The entry for such a write, in the layout of the releases up to 0.2.0.
+pub fn encode_version_1(json: &str, revision: u64) -> ByteView {
+    let body = match serde_json::from_str(json).expect(json) {
+        Version1::Command(command) => return encoding::encode(&single(command), revision),
+        Version1::Transaction { watches, operations } => {
+            postcard::to_vec(&(1_u8, watches, operations))
+        }
+        Version1::Once { client, sequence, command } => {
+            postcard::to_vec(&(2_u8, client, sequence, command))
+        }
+    };
+    // The header and the revision are those of any write. This one has a tag and a byte.
+    let flush = encoding::encode(&single(Command::Flush), revision);
+    ByteView::new(&[&flush[..flush.len() - 2], &body.expect("memory")].concat())
 }
 
 pub fn parse_version_1(json: &str) -> Proposal {

@@ -12,13 +12,12 @@ use crate::cli::migrate::contents::{Found, Key, unix_ms};
 use crate::cli::migrate::report::{Remark, Report};
 
 const UNKNOWN_LEASES: &str = "which keys are under a lease, so a copied lock may never expire: \
-    upgrade the source and allow its user LEASE OF, or import a backup of the source";
+    allow the source's user LEASE OF, or import a backup of the source";
 
 #[derive(Clone, Copy)]
 pub struct Leases {
     /// The source answers LEASE OF.
     pub are_reported: bool,
-    pub may_exist: bool,
 }
 
 /// If the source may have leases and does not report them, the report says so.
@@ -26,9 +25,8 @@ pub fn detect(link: &mut Link, report: &mut Report) -> Result<Leases, Failure> {
     let reply = link.call(&[b"LEASE", b"OF"])?;
     let error = reply.error().unwrap_or_default();
     let are_reported = error.contains("wrong number of arguments");
-    // Release 0.1.3 has leases, but not this subcommand.
-    if !are_reported && code(error) != "NOPERM" && !error.contains("unknown subcommand") {
-        return Ok(Leases { are_reported, may_exist: false });
+    if !are_reported && code(error) != "NOPERM" {
+        return Ok(Leases { are_reported });
     }
     let ids = link.call(&[b"LEASE", b"LIST", b"LIMIT", b"1"])?;
     let is_refused = is_refusal(&ids);
@@ -36,7 +34,7 @@ pub fn detect(link: &mut Link, report: &mut Report) -> Result<Leases, Failure> {
     if may_exist && !are_reported {
         report.not_checked.push(&Remark::new(UNKNOWN_LEASES))?;
     }
-    Ok(Leases { are_reported, may_exist })
+    Ok(Leases { are_reported })
 }
 
 /// A cluster whose version is too low for the command has no leases.

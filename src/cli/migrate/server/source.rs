@@ -94,7 +94,7 @@ impl Source for ServerSource {
             caveats.doubts.extend(survey::hidden_keys(link, &before, scope, size, listed.len())?);
         }
         let after = self.examine(&mut caveats)?;
-        let [first, last] = [&before, &after].map(|it| it.change_marker(self.leases.may_exist));
+        let [first, last] = [&before, &after].map(|it| it.change_marker());
         let has_moved = first != last;
         caveats.has_changed = has_moved && before.is_within(scope) && after.is_within(scope);
         caveats.may_have_changed = has_moved || last.is_none();

@@ -84,12 +84,11 @@ impl Info {
     }
 
     /// Differs between two readings if the server was written to, restarted or saved in between.
-    pub fn change_marker(&self, may_have_leases: bool) -> Option<[Option<&str>; 3]> {
+    pub fn change_marker(&self) -> Option<[Option<&str>; 3]> {
         if let Some(index) = self.get("raft_last_change_index") {
             return Some([self.get("run_id"), Some(index), None]);
         }
-        // Up to release 0.1.4, the ticks of lease time count as changes.
-        let changes = self.get("rdb_changes_since_last_save").filter(|_| !may_have_leases)?;
+        let changes = self.get("rdb_changes_since_last_save")?;
         Some([self.get("run_id"), Some(changes), self.get("rdb_last_save_time")])
     }
 

@@ -13,7 +13,6 @@ use std::collections::BTreeSet;
 
 use crate::cli::status::probe::{Probe, statuses};
 use crate::config::naming::place;
-use crate::kv::cluster::{ClusterVersion, since};
 use crate::protocol::introspect::{ServerStatus, StatusDetails, StatusReport};
 
 /// The fewest voters that keep a majority while one is stopped.
@@ -89,11 +88,10 @@ impl<'a> Voters<'a> {
     }
 
     /// Checks that any server may be stopped. Returns a warning if the cluster is too small for
-    /// that. `others` are the answers at the addresses in the file that are no member's.
+    /// that.
     pub(super) fn check<'b>(
         &self,
         ready: impl IntoIterator<Item = &'b Probe>,
-        others: &[Probe],
     ) -> Result<Option<String>, String> {
         self.check_no_change()?;
         let (damaged, ready): (Vec<_>, Vec<_>) = ready.into_iter().partition(|it| it.is_damaged());
@@ -113,24 +111,17 @@ impl<'a> Voters<'a> {
         if count >= FAULT_TOLERANT_VOTERS_MIN {
             return Ok(None);
         }
-        // An older cluster does not record whether a server was removed to be replaced.
-        let is_older = ClusterVersion(self.details.cluster_version) < since::VACATED_PLACES;
-        match others.iter().find(|it| is_older && it.is_listening && it.status.is_none()) {
-            Some(it) => Err(format!("a server at {} is starting, and has no vote", it.address)),
-            None => Ok(Some(format!(
-                "with fewer than {FAULT_TOLERANT_VOTERS_MIN} voters, the cluster is unavailable \
-                 while a voter is stopped"
-            ))),
-        }
+        Ok(Some(format!(
+            "with fewer than {FAULT_TOLERANT_VOTERS_MIN} voters, the cluster is unavailable while \
+             a voter is stopped"
+        )))
     }
 
     /// Checks that a cluster with too few voters has, or has removed, a server in each of the
-    /// `listed` places. An older cluster may not say which it has removed.
+    /// `listed` places.
     pub(super) fn check_none_expected(&self, listed: &[u32]) -> Result<(), String> {
-        let StatusDetails { read_replicas, removed, cluster_version, .. } = self.details;
-        if self.ids.len() >= FAULT_TOLERANT_VOTERS_MIN
-            || ClusterVersion(*cluster_version) < since::VACATED_PLACES
-        {
+        let StatusDetails { read_replicas, removed, .. } = self.details;
+        if self.ids.len() >= FAULT_TOLERANT_VOTERS_MIN {
             return Ok(());
         }
         let known = self.ids.iter().chain(read_replicas).chain(removed);

@@ -142,7 +142,7 @@ fn without_the_leaders_report_the_read_must_be_as_quick_as_the_allowed_lag() {
 
 /// The verdict on the whole cluster if its first `ready` servers are ready.
 fn gate(all: &[Probe], ready: usize) -> Result<Option<String>, String> {
-    Voters::of(&all[0]).check(&all[..ready], &[])
+    Voters::of(&all[0]).check(&all[..ready])
 }
 
 fn probes(size: u32) -> Vec<Probe> {
@@ -192,19 +192,10 @@ fn the_whole_cluster_is_not_ready_at_any_step_of_a_replacement() {
 }
 
 #[test]
-fn an_older_cluster_of_two_is_not_ready_while_a_third_listed_server_is_starting() {
-    let all = probes(2);
-    let third = |is_listening| [Probe { status: None, is_listening, ..all[0].clone() }];
-    assert!(Voters::of(&all[0]).check(&all, &third(true)).is_err());
-    assert!(Voters::of(&all[0]).check(&all, &third(false)).is_ok());
-}
-
-#[test]
 fn a_small_cluster_waits_for_the_listed_places_that_it_has_never_had() {
     let check = |size, removed: &[u32], read_replicas: &[u32]| {
         let mut leader = probes(size).remove(0);
         let details = &mut leader.status.as_mut().expect("it has answered").details;
-        details.cluster_version = 7;
         (details.removed, details.read_replicas) = (removed.to_vec(), read_replicas.to_vec());
         Voters::of(&leader).check_none_expected(&[1, 2, 3, 4])
     };

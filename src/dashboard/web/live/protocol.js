@@ -54,12 +54,12 @@
  * @property {number} age_ms How old `state` is.
  * @property {number} tick_ms The length of a tick, which slow motion stretches.
  * @property {ServerState} state
- * @property {import('../shared/types.js').StoreView | null} [store] An older server has none.
+ * @property {import('../shared/types.js').StoreView | null} [store]
  * @property {boolean} is_teaching It accepts FAULT.
  * @property {FaultState} faults
  * @property {string[]} why The lines of WHY.
- * @property {Problem[]} [problems] An older server has none.
- * @property {Pool[]} [pools] Its memory. An older server has none.
+ * @property {Problem[]} problems
+ * @property {Pool[]} pools Its memory.
  * @property {ReportedEvent[]} events
  * @property {ReportedMessage[]} messages Those that it has received.
  * @property {number} messages_skipped How many more it has received since the cursor.

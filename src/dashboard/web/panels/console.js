@@ -116,7 +116,6 @@ export function createConsole(container, api) {
       return failure(`${pending} commands are waiting for n${server}. Nothing was sent.`);
     }
     const path = /^EXPLAIN\b[^\n]*$/i.test(command) ? 'api/explain' : 'api/command';
-    // An older server cannot keep a database, and refuses a path with a number.
     const suffix = selects || (database > 0 && !isFault) ? `/${database}` : '';
     if (selects) isSelecting = true;
     try {

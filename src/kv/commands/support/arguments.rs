@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{Failure, Spec};
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::{ClusterVersion, since};
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::InvalidRequest;
 use crate::kv::request::Action;
 
@@ -29,11 +29,6 @@ pub(crate) struct Arguments<'a> {
 }
 
 impl ParseLimits {
-    /// Whether every server can execute calls.
-    pub(crate) fn has_calls(self) -> bool {
-        self.cluster_version >= since::CALLS
-    }
-
     pub(crate) fn check_key(self, key: &[u8]) -> Parsed<()> {
         check_length(key.len(), self.key_bytes, "the key", "key_bytes")
     }

@@ -33,7 +33,7 @@ mod tests {
     use crate::kv::StateMachine;
     use crate::kv::cluster::{ClusterVersion, Control};
     use crate::kv::reply::Reply;
-    use crate::kv::request::encoding::{decode, encode_control, version_needed};
+    use crate::kv::request::encoding::{decode, encode_control};
     use crate::kv::request::{Condition, RequestId};
 
     fn once(sequence: u64) -> ByteView {
@@ -52,7 +52,6 @@ mod tests {
     #[test]
     fn a_skipped_write_fails_at_every_version_and_no_retry_executes_it() {
         let failed = failed_in_place_of(&once(1)).expect("it is a request");
-        assert_eq!(version_needed(&failed), ClusterVersion::V1);
         for version in [ClusterVersion::V1, ClusterVersion::V6, ClusterVersion::LATEST] {
             let mut machine = StateMachine::default();
             apply(&mut machine, &encode_control(&Control::RaiseVersion(version)));

@@ -65,7 +65,8 @@ proptest! {
     #[test]
     fn a_tagged_write_round_trips(write in any_write()) {
         let mut bytes = encode(&write, 0);
-        prop_assert_eq!(&bytes[HEADER_BYTES..], &version_1_bytes(&write)[..]);
+        let released = ByteView::new(&[&[0; HEADER_BYTES], &version_1_bytes(&write)[..]].concat());
+        prop_assert_eq!(decode_untagged(&released), Some(write.clone()));
         let overhead = if matches!(write, Proposal::Single(_)) { OVERHEAD_BYTES } else { 0 };
         prop_assert!(bytes.len() <= HEADER_BYTES + Cost::of(&write).bytes + overhead);
         prop_assert_eq!(check(&bytes), Err(DecodeError::Header { sequence: 0, low_water_mark: 0 }));
@@ -132,16 +133,16 @@ fn time_and_range_limits_keep_their_released_bytes() {
         (range(RangeLimit::Page(3)), b"\x07\x01a\x00\x83\x80\x80\x80\x04"),
         (Query::Time, b"\x07\x04TIME\x01\x00\x00"),
     ] {
+        let statements = vec![Statement::in_first(Action::Query(query))];
+        let proposal = Proposal::Transaction { watches: Vec::new(), statements };
+        let bytes = encode(&proposal, 0);
+        assert!(bytes.len() <= HEADER_BYTES + Cost::of(&proposal).bytes);
         // No watches, one statement, in the general layout its database, and `Action::Query`.
-        let layouts = [&[TRANSACTION, 0, 1, 1][..], &[PROPOSAL_TAG, TRANSACTION, 0, 1, 1, 1]];
-        for (number, prefix) in (0..).zip(layouts) {
-            let database = Database::new(number).expect("it exists");
-            let statements = vec![Statement { database, action: Action::Query(query.clone()) }];
-            let proposal = Proposal::Transaction { watches: Vec::new(), statements };
-            let bytes = encode(&proposal, 0);
-            assert_eq!(bytes[HEADER_BYTES..], [prefix, query_bytes].concat());
-            assert!(bytes.len() <= HEADER_BYTES + Cost::of(&proposal).bytes);
-            assert_eq!(decode_untagged(&bytes), Some(proposal));
+        let layouts = [&[PROPOSAL_TAG, TRANSACTION, 0, 1, 0, 1][..], &[TRANSACTION, 0, 1, 1]];
+        let entries = layouts.map(|prefix| [&[0; HEADER_BYTES], prefix, query_bytes].concat());
+        assert_eq!(bytes[..], entries[0]);
+        for entry in entries {
+            assert_eq!(decode_untagged(&ByteView::new(&entry)), Some(proposal.clone()));
         }
     }
 }

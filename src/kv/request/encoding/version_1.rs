@@ -1,6 +1,6 @@
 //! The forms that cluster version 1 has fixed, and that every server must still be able to decode.
 //!
-//! A transaction or ONCE that version 1 can execute has a layout without databases:
+//! Up to 0.2.0, a transaction or ONCE that version 1 can execute had a layout without databases:
 //!
 //! ```text
 //! 0x01 watches actions
@@ -9,9 +9,7 @@
 //!
 //! That version has no TIME and no paged RANGE, so in a transaction both are written as ranges.
 
-use byteview::ByteView;
-
-use super::{Decoder, ONCE, TRANSACTION, encode_body};
+use super::{Decoder, ONCE, TRANSACTION};
 use crate::config::limits::{RANGE_PAIRS_MAX, UNPAGED_RANGE_PAIRS_MAX};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Query, RangeLimit, Statement, Watch};
@@ -32,22 +30,6 @@ pub(crate) fn can_express(proposal: &Proposal) -> bool {
 fn is_step(statement: &Statement) -> bool {
     statement.database == Database::FIRST
         && matches!(statement.action, Action::Command(_) | Action::Query(_))
-}
-
-pub(super) fn encode(proposal: &Proposal, revision: u64) -> Option<ByteView> {
-    match proposal {
-        _ if !can_express(proposal) => None,
-        Proposal::Transaction { watches, statements } => {
-            let watches: Vec<_> = watches.iter().map(|(_, watch)| watch).collect();
-            let actions: Vec<_> = statements.iter().map(|statement| &statement.action).collect();
-            Some(encode_body(revision, &(TRANSACTION, watches, actions)))
-        }
-        Proposal::Once { client, sequence, statement } => {
-            let Action::Command(command) = &statement.action else { return None };
-            Some(encode_body(revision, &(ONCE, client, sequence, command)))
-        }
-        Proposal::Single(_) => None,
-    }
 }
 
 pub(super) fn decode(body: &[u8]) -> Option<Proposal> {

@@ -9,11 +9,10 @@ use super::hostile::{KEYS, LONG, SETUP};
 use super::{Client, render, unescape};
 use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::Random;
 use crate::kv::rdb::{self, Value};
 use crate::kv::reply::Reply;
-use crate::kv::request::{Cost, Proposal, encoding};
+use crate::kv::request::Cost;
 use crate::kv::tests::snapshot::round_trip;
 
 /// What Redis 7.0 returns for the string `v`.
@@ -242,22 +241,6 @@ fn whatever_a_damaged_payload_restores_survives_a_snapshot_and_another_dump() {
         }
     }
     assert!(restored > 500, "only {restored} payloads were accepted");
-}
-
-#[test]
-fn only_version_7_may_have_dump_or_restore_in_its_log() {
-    let restore = format!("RESTORE k 0 {STRING}");
-    for (line, version) in [
-        (&*restore, ClusterVersion::V7),
-        ("DUMP k", ClusterVersion::V7),
-        ("LLEN k", ClusterVersion::V6),
-    ] {
-        let statements = vec![parsed("DEL k"), parsed(line)];
-        let transaction = Proposal::Transaction { watches: Vec::new(), statements };
-        for (proposal, revision) in [(Proposal::Single(parsed(line)), 0), (transaction, 300)] {
-            assert_eq!(encoding::version_needed(&encoding::encode(&proposal, revision)), version);
-        }
-    }
 }
 
 #[test]

@@ -273,11 +273,10 @@ fn a_refused_move_changes_nothing_and_succeeds_once_space_is_freed() {
 }
 
 #[test]
-fn only_version_7_may_have_a_draining_entry_in_its_log() {
+fn a_draining_entry_has_its_write() {
     let (proposal, limit) = (Proposal::Single(parsed("RENAME a b")), FullStore::new().limit);
     for revision in [0, 300] {
         let bytes = encoding::encode_annotated(&proposal, revision, &draining(limit));
-        assert_eq!(encoding::version_needed(&bytes), ClusterVersion::V7);
         assert_eq!(encoding::decode_untagged(&bytes), Some(proposal.clone()));
     }
 }

@@ -6,7 +6,6 @@ use super::Connection;
 use super::pipeline::invites_retry;
 use crate::kv::reply::{Reply, SlowQuery, Supervisor};
 use crate::node::client::answer::to_reply;
-use crate::node::client::memory_usage;
 use crate::node::client::reply_queue::{ExecNotes, Purpose};
 use crate::node::ext::sentinel::connection::send_away_between_requests;
 use crate::protocol::acl::KeyFilter;
@@ -46,9 +45,6 @@ impl Connection {
         match self.replies.take_purpose(slot) {
             Purpose::Reply => self.answer(slot, answer, None),
             Purpose::Listing(filter) => self.answer(slot, answer, Some(filter)),
-            Purpose::MemoryUsage { key_bytes } => {
-                self.answer(slot, memory_usage::of_key(answer, key_bytes), None);
-            }
             Purpose::SubscriberCounts => self.complete_counts(slot, answer),
             Purpose::Watch => self.complete_watch(slot, answer),
             Purpose::Exec(notes) => self.complete_exec(slot, answer, *notes),
@@ -118,8 +114,7 @@ impl Connection {
         }
     }
 
-    fn complete_exec(&mut self, slot: Slot, mut answer: Answer, notes: ExecNotes) {
-        memory_usage::in_transaction(&mut answer, notes.usage_steps);
+    fn complete_exec(&mut self, slot: Slot, answer: Answer, notes: ExecNotes) {
         if !notes.watches.is_empty() && invites_retry(&answer) {
             self.session.restore_watches(notes.watches);
         }

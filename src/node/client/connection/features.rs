@@ -12,8 +12,8 @@ use std::sync::Arc;
 use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
+use crate::node::client::Connection;
 use crate::node::client::reply_queue::ReplyQueue;
-use crate::node::client::{Connection, RuntimeSettings};
 use crate::node::ext::blocking::pipelines::Pushes;
 use crate::node::ext::feed::connection::Feed;
 use crate::node::ext::monitor::connection::Monitoring;
@@ -43,7 +43,6 @@ pub struct View<'a> {
     pub id: ClientId,
     pub session: &'a mut Session,
     pub replies: &'a mut ReplyQueue,
-    pub settings: &'a RuntimeSettings,
     /// Requests are still parsed.
     pub is_open: bool,
     /// Nothing more will be sent or received.
@@ -62,8 +61,8 @@ impl Connection {
 
     fn split(&mut self) -> (&mut Features, View<'_>) {
         let (is_open, is_closed) = (self.is_open(), self.is_closed());
-        let Connection { id, session, replies, settings, ext, .. } = self;
-        (ext, View { id: *id, session, replies, settings, is_open, is_closed })
+        let Connection { id, session, replies, ext, .. } = self;
+        (ext, View { id: *id, session, replies, is_open, is_closed })
     }
 
     pub fn with_monitoring<R>(&mut self, access: impl FnOnce(&mut Monitoring, View) -> R) -> R {
@@ -174,8 +173,6 @@ impl Connection {
     fn growth_limit(&self, is_lock: bool) -> Option<StoreLimit> {
         match is_lock && self.settings.is_at_max_memory() {
             true => Some(StoreLimit { bytes_max: 0, reserve_bytes: 0 }),
-            // The log cannot carry a limit yet.
-            false if self.settings.version() < since::STORE_RESERVE => None,
             false => self.settings.store_limit.get(),
         }
     }

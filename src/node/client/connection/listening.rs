@@ -79,7 +79,7 @@ impl Connection {
         turn: &mut Turn<'_>,
     ) {
         let request = self.session.take_subscription_request();
-        let is_recorded = |it: &_| !self.with_subscriber(|own, view| own.keeps_local(it, view));
+        let is_recorded = |it: &_| !self.with_subscriber(|own, _| own.keeps_local(it));
         let Some(request) = request.filter(is_recorded) else {
             return self.respond(response, pending, turn);
         };

@@ -81,7 +81,7 @@ impl Connection {
                 return None;
             }
             ClientRequest::Watch { .. } => self.session.complete_watch(None),
-            ClientRequest::Server(ServerCommand::LearnVersion) => {
+            ClientRequest::Server(ServerCommand::LearnVersion(_)) => {
                 self.session.refuse_held_request(refusal.clone())
             }
             ClientRequest::Select(_) => self.session.complete_select(None),

@@ -27,8 +27,10 @@ const REPLY_BYTES_MIN: usize = 256;
 
 impl Connection {
     pub(super) fn route(&mut self, mut incoming: Incoming, turn: &mut Turn<'_>) {
-        if let Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)) = incoming.step {
-            return self.learn_version();
+        if let Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion(needed))) =
+            incoming.step
+        {
+            return self.learn_version(needed);
         }
         if let Step::Execute(request) = &incoming.step
             && self.is_useless_without_client(request)
@@ -100,10 +102,6 @@ impl Connection {
                 }
                 self.queue_request(request, cost, pending, turn);
             }
-            ClientRequest::MemoryUsage { database, key } => {
-                pending.purpose = Purpose::MemoryUsage { key_bytes: key.len() };
-                self.submit_query(database, Query::GetVersioned { key }, pending, turn);
-            }
             ClientRequest::Watch { database, keys } => {
                 pending.purpose = Purpose::Watch;
                 self.submit_query(database, Query::Watch { keys }, pending, turn);
@@ -153,8 +151,7 @@ impl Connection {
         proposal.script_calls().for_each(prepare);
         self.confirm_rights(turn);
         if let Proposal::Transaction { watches, .. } = &proposal {
-            let (watches, usage_steps) = (watches.clone(), self.session.take_usage_steps());
-            pending.purpose = Purpose::Exec(Box::new(ExecNotes { watches, usage_steps }));
+            pending.purpose = Purpose::Exec(Box::new(ExecNotes { watches: watches.clone() }));
             self.expect_local_steps(self.replies.next_slot());
         }
         self.queue_request(ClientRequest::Write(proposal), cost, pending, turn);

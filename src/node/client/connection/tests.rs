@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use super::*;
 use crate::kv::StateMachine;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::kv::request::{self, Query, Statement};
 use crate::kv::store::Change;
 use crate::node::ext::feed::change_buffer::{Gone, Page};
 use crate::node::ext::feed::connection::Pulled;
-use crate::node::ext::scripts::cache::Scripts;
 use crate::node::services::memory::budget::ClientBudget;
 use crate::protocol::{self, Introspection};
 use crate::server::gateway::answer::Answer;
@@ -28,8 +28,14 @@ struct Driver {
 
 impl Driver {
     fn new(limits: &LimitsSection) -> Driver {
-        let scripts = Arc::new(Scripts::default());
-        let session = Session::new(1, "test".to_owned(), protocol::Limits::default(), scripts);
+        let driver = Driver::without_version(limits);
+        driver.connection.settings.raise_version(ClusterVersion::OLDEST_SERVED);
+        driver
+    }
+
+    /// As in a new cluster, before it has a leader.
+    fn without_version(limits: &LimitsSection) -> Driver {
+        let session = Session::new(1, "test".to_owned(), protocol::Limits::default());
         let (budget, now) = (ClientBudget::unlimited(), Instant::now());
         let features = Features::default();
         let replies = ReplyQueue::new(limits, &budget, &Arc::default(), now);
@@ -225,7 +231,7 @@ fn a_refused_feed_leaves_the_connection_usable() {
 /// A connection at the latest cluster version whose last request went straight to the gateway.
 fn ordinary() -> Driver {
     let mut driver = driver();
-    driver.connection.settings.raise_version(crate::kv::cluster::ClusterVersion::LATEST);
+    driver.connection.settings.raise_version(ClusterVersion::LATEST);
     driver.receive("INCR n\nINCR n\n");
     driver.answer(0, 1);
     driver.answer(1, 2);

@@ -24,7 +24,6 @@ pub fn reports(node: &Node) -> impl Iterator<Item = (Arc<Client>, ConnectionRepo
 }
 
 /// The id and the line in CLIENT LIST of each selected connection whose id is above `after`.
-/// Programs written for release 0.1.0 expect `name` last, and escaped.
 pub fn lines(
     node: &Node,
     filter: &ClientFilter,
@@ -32,21 +31,13 @@ pub fn lines(
 ) -> impl Iterator<Item = (u64, String)> {
     let selected = reports(node)
         .filter(move |(client, report)| client.id.0 > after && matches(filter, client, report));
-    let line = |(client, report): (Arc<Client>, ConnectionReport)| {
-        let (name, protocol) = (report.session.name.escape_ascii(), report.session.protocol);
-        (client.id.0, format!("{} resp={protocol} name={name}", fields(&client, &report)))
-    };
-    selected.map(line)
+    selected.map(|(client, report)| (client.id.0, line(&client, &report)))
 }
 
-/// CLIENT INFO. Those programs expect it to end with `name` and `resp`.
+/// CLIENT INFO
 pub fn info(client: &Client) -> Reply {
     let report = client.with_connection(ConnectionReport::of);
-    let line = |report: &ConnectionReport| {
-        let (name, protocol) = (text(&report.session.name), report.session.protocol);
-        format!("{} name={name} resp={protocol}", fields(client, report))
-    };
-    Reply::Lines(report.iter().map(line).collect())
+    Reply::Lines(report.iter().map(|report| line(client, report)).collect())
 }
 
 /// Closes the selected connections, and returns their number. Requests that they have in flight
@@ -86,16 +77,17 @@ fn local_address(client: &Client) -> String {
     address.map_or(String::new(), |address| address.to_string())
 }
 
-/// All fields but `name` and `resp`, with the names and in the order of Redis.
-fn fields(client: &Client, report: &ConnectionReport) -> String {
+/// The fields have the names and the order of Redis.
+fn line(client: &Client, report: &ConnectionReport) -> String {
     let ConnectionReport { session, output, .. } = report;
     let (command, active) = report.last_request.unwrap_or((None, client.opened));
     let events = letters(&[(report.is_reading, 'r'), (output.unsent_bytes > 0, 'w')]);
-    let fields: [(&str, &dyn ToString); 27] = [
+    let fields: [(&str, &dyn ToString); 29] = [
         ("id", &client.id.0),
         ("addr", &client.address),
         ("laddr", &local_address(client)),
         ("fd", &client.socket.tcp().as_raw_fd()),
+        ("name", &text(&session.name)),
         ("age", &client.opened.elapsed().as_secs()),
         ("idle", &active.elapsed().as_secs()),
         ("flags", &flags(report)),
@@ -117,6 +109,7 @@ fn fields(client: &Client, report: &ConnectionReport) -> String {
         ("cmd", &command.map_or("NULL".to_owned(), CommandId::name)),
         ("user", &session.user.as_deref().unwrap_or_default().escape_ascii()),
         ("redir", &session.redirect_id),
+        ("resp", &session.protocol),
         ("lib-name", &text(&session.library_name)),
         ("lib-ver", &text(&session.library_version)),
     ];

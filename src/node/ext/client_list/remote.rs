@@ -15,7 +15,6 @@ use super::local;
 use crate::config::Member;
 use crate::config::limits::{INQUIRY_ANSWER_BYTES_MAX, INQUIRY_BYTES_MAX};
 use crate::config::naming::place;
-use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::node::client::ClientIds;
 use crate::node::context::Node;
@@ -138,7 +137,7 @@ fn reachable_peers(node: &Node, ids: Option<&BTreeSet<u64>>) -> Vec<Member> {
         peers.retain(|peer| {
             // An unhealthy server may have missed the revocation of its client's rights.
             server.health().is_ok()
-                && server.supported_version(ServerId(peer.id)) >= Some(since::REMOTE_CLIENTS)
+                && server.raft().is_connected(ServerId(peer.id))
                 && !server.raft().is_silent(ServerId(peer.id))
         });
     });

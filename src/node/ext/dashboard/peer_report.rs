@@ -20,7 +20,6 @@ use crate::config::Member;
 use crate::config::limits::REPORT_INTERVAL_MS_MIN;
 use crate::config::naming::place;
 use crate::node::context::Node;
-use crate::raft::types::ServerId;
 use crate::transport::dial::DialError;
 use crate::transport::handshake::HandshakeError;
 use crate::transport::handshake::inquiry::{CRASHED, Party, Request, STARTING, Topic};
@@ -42,9 +41,6 @@ const REPORT_FROZEN_TIMEOUT_MS: u64 = 10_000;
 /// The pause after a peer has refused the connection's TLS or its request, which it logs.
 const REPORT_REFUSED_PAUSE_MS: u64 = 1000;
 
-/// The pause after a peer has turned out to be too old for reports.
-const REPORT_TOO_OLD_PAUSE_MS: u64 = 10_000;
-
 /// Starts a request for the peer's report, unless one is pending or too recent.
 pub fn refresh(
     node: &Node,
@@ -53,15 +49,13 @@ pub fn refresh(
     wants_history: bool,
     selection: Option<&Selection>,
 ) {
-    let link = node.links.get(ServerId(peer.id));
-    let is_connected = link.is_some_and(|it| it.encryption.describe() != "down");
     let mut state = mirror.state.lock();
     let lacks_history = wants_history && !state.wants_history && state.failure.is_none();
     state.wants_history |= wants_history;
     if let Some(selection) = selection {
         state.wanted.touch(selection);
     }
-    let pause = pause(state.failure.as_ref(), is_connected);
+    let pause = pause(state.failure.as_ref());
     if state.is_pending
         || !lacks_history && state.requested_at.is_some_and(|at| at.elapsed() < pause)
     {
@@ -79,7 +73,7 @@ pub fn refresh(
         let result = answer.map_err(classify).and_then(|(at, bytes)| Ok((at, decode(&bytes, id)?)));
         let mut state = mirror.state.lock();
         state.inquirer = inquirer;
-        finish(&mut state, result, is_connected);
+        finish(&mut state, result);
         mirror.answered.notify_all();
     });
     (state.requested_at, state.is_pending) = (Some(Instant::now()), started.is_ok());
@@ -98,11 +92,9 @@ pub fn wait(mirror: &Mirror) {
 }
 
 /// The time between two requests. It is long if the peer logs them as failed connections.
-fn pause(failure: Option<&Failure>, is_connected: bool) -> Duration {
+fn pause(failure: Option<&Failure>) -> Duration {
     Duration::from_millis(match failure {
-        // An upgrade ends its connections.
-        Some(Failure::TooOld) if is_connected => REPORT_TOO_OLD_PAUSE_MS,
-        Some(Failure::TooOld | Failure::Other(_)) => REPORT_REFUSED_PAUSE_MS,
+        Some(Failure::Other(_)) => REPORT_REFUSED_PAUSE_MS,
         _ => REPORT_INTERVAL_MS_MIN,
     })
 }
@@ -118,12 +110,8 @@ fn request(node: &Node, peer: &Member, state: &MirrorState) -> Request {
 }
 
 /// Some failures are told apart only by what has preceded them.
-fn finish(
-    state: &mut MirrorState,
-    result: Result<(SocketAddr, Report), Failure>,
-    is_connected: bool,
-) {
-    use Failure::{Closed, Crashed, NoAnswer, NotListening, Starting, TooOld};
+fn finish(state: &mut MirrorState, result: Result<(SocketAddr, Report), Failure>) {
+    use Failure::{Crashed, NoAnswer, NotListening, Starting};
     state.is_pending = false;
     state.failure = match (result, state.failure.take()) {
         (Ok((address, report)), _) => {
@@ -132,8 +120,6 @@ fn finish(
         }
         // A server binds its peer port before recovery, and accepts only afterwards.
         (Err(NoAnswer), Some(NotListening | Crashed | Starting)) => Some(Starting),
-        // One that exits closes the connection too, but only once.
-        (Err(Closed), Some(Closed | TooOld)) if is_connected => Some(TooOld),
         (Err(failure), _) => Some(failure),
     };
 }
@@ -152,7 +138,6 @@ fn classify(error: DialError) -> Failure {
                 CRASHED => Failure::Crashed,
                 STARTING => Failure::Starting,
                 LOCKED => Failure::Locked,
-                _ if reason.starts_with("their peer-protocol version") => Failure::TooOld,
                 _ => Failure::Other(format!("it refuses to report: {reason}")),
             }
         }
@@ -210,7 +195,8 @@ mod tests {
             "time_ms": 1, "incarnation": 1, "age_ms": 0, "tick_ms": 10, "is_teaching": false,
             "state": ServerState::of(leader_of_one().raft()), "faults": Faults::default().state(),
             "events": [{"sequence": 1, "time_ms": 1, "topic": "fault", "text": ""}],
-            "why": [], "messages": [], "messages_skipped": 0,
+            "why": [], "problems": [], "timings": [], "pools": [],
+            "messages": [], "messages_skipped": 0,
             "position": {"run": 1, "event": 1, "message": 0, "sample": 0},
         });
         let is_accepted = |path: &str, value: Value| {
@@ -227,16 +213,13 @@ mod tests {
 
     #[test]
     fn a_failure_is_judged_together_with_the_one_before() {
-        use Failure::{Closed, NoAnswer, NotListening, Starting, TooOld};
-        let after = |failures: &[Failure], is_connected| {
+        use Failure::{Closed, NoAnswer, NotListening, Starting};
+        let after = |failures: &[Failure]| {
             let mut state = MirrorState::default();
-            failures.iter().for_each(|it| finish(&mut state, Err(it.clone()), is_connected));
+            failures.iter().for_each(|it| finish(&mut state, Err(it.clone())));
             state.failure.expect("it has failed")
         };
-        assert_eq!(after(&[Closed], true), Closed);
-        assert_eq!(after(&[Closed, Closed], false), Closed);
-        assert_eq!(after(&[Closed, Closed], true), TooOld);
-        assert_eq!(after(&[NoAnswer, NoAnswer], true), NoAnswer);
-        assert_eq!(after(&[NotListening, NoAnswer, NoAnswer], false), Starting);
+        assert_eq!(after(&[Closed, NoAnswer, NoAnswer]), NoAnswer);
+        assert_eq!(after(&[NotListening, NoAnswer, NoAnswer]), Starting);
     }
 }

@@ -218,7 +218,7 @@ impl Inner {
     }
 }
 
-/// The request that makes a peer apply `action`. Older servers know PARTITION and HEAL.
+/// The request that makes a peer apply `action`.
 pub fn encode(action: &FaultAction) -> ClusterFault {
     match action {
         FaultAction::Basic(Fault::Heal) => ClusterFault::Heal,

@@ -48,7 +48,11 @@ impl Monitoring {
             arguments = Some(excerpt(words));
         })?;
         match (&incoming.step, incoming.command, arguments) {
-            (Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion)), _, arguments) => {
+            (
+                Step::Execute(ClientRequest::Server(ServerCommand::LearnVersion(_))),
+                _,
+                arguments,
+            ) => {
                 self.held = arguments;
             }
             // Any word of an invalid or forbidden request may be a misplaced password, unless

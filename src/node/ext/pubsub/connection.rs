@@ -18,7 +18,6 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::PubSubStatus;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::since;
 use crate::kv::commands::{SubscriptionEdit, SubscriptionUpdate};
 use crate::kv::reply::Reply;
 use crate::kv::request::Proposal;
@@ -88,11 +87,10 @@ impl Subscriber {
     // ---- Changes of subscriptions. ----
 
     /// Whether a change that the session has made is confirmed at once, without the cluster.
-    pub fn keeps_local(&mut self, request: &SubscriptionRequest, view: View) -> bool {
-        let is_recordable = view.settings.version() >= since::CHANNELS && !self.is_unavailable();
+    pub fn keeps_local(&mut self, request: &SubscriptionRequest) -> bool {
         let is_added = matches!(request.edit, SubscriptionEdit::Add(..));
         let is_local =
-            request.is_for_sentinel && (self.is_provisional || is_added && !is_recordable);
+            request.is_for_sentinel && (self.is_provisional || is_added && self.is_unavailable());
         if is_local {
             self.make_provisional();
         }

@@ -4,11 +4,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::config::limits::AUTHENTICATION_READ_MS_MAX;
-use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::store::Notifications;
 use crate::node::client::{Client, to_reply};
-use crate::node::commands::version;
 use crate::node::context::Node;
 use crate::server::gateway::answer::Answer;
 use crate::server::gateway::request::Request;
@@ -26,21 +24,6 @@ pub fn get(node: &Node) -> Notifications {
 
 /// Changes the setting through the log.
 pub fn set(node: &Node, client: &Client, setting: Notifications) -> Result<(), Reply> {
-    let applied_version = || node.server.read(|server| server.cluster().version());
-    if applied_version() < since::NOTIFICATIONS {
-        match version::learn(node) {
-            Reply::Ok => {}
-            refusal => return Err(refusal),
-        }
-    }
-    let version = applied_version();
-    if version < since::NOTIFICATIONS {
-        return setting.is_off().then_some(()).ok_or(Reply::err(format!(
-            "{} needs cluster version 6, and the cluster is at version {version}: upgrade every \
-             server; STATUS shows which are left",
-            Notifications::NAME
-        )));
-    }
     let revision = client.with_connection(|connection| connection.authorized_revision())?;
     let request = Request::write(&setting.proposal(), revision);
     match node.execute(request, node.gateway_timeout()) {

@@ -18,7 +18,6 @@ use super::index::Listener;
 use super::{Item, SubscriberIndex};
 use crate::config::limits::PATTERN_STEPS_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::since;
 use crate::kv::glob;
 use crate::kv::reply::Reply;
 use crate::kv::store::{Effect, Event, SubscriptionChange, SubscriptionKind};
@@ -298,7 +297,7 @@ impl Publisher {
             let clients = node.clients.ids_where(|it| awaits_messages(it.session()));
             self.end(clients, &removal.to_string());
         }
-        if health.is_err() || !has_master || node.settings.version() < since::CHANNELS {
+        if health.is_err() || !has_master {
             self.leaderless_at = self.checked_at;
         } else if clock::since(self.leaderless_at) >= SETTLING_TIME
             && status.has_provisional.swap(false, Relaxed)

@@ -16,7 +16,6 @@ use super::rule::Rule;
 use super::verdict::{Evidence, Link, Progress, Verdict, decide};
 use super::{Redelivery, SharedLedger};
 use crate::config::RedeliverPops;
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Proposal, Statement};
 use crate::node::client::connection::View;
@@ -124,7 +123,7 @@ impl Pops {
         proposal: &Proposal,
         view: View,
     ) -> Result<Option<u64>, Reply> {
-        match Rule::of_write(self.setting, proposal, self.version(&view)) {
+        match Rule::of_write(self.setting, proposal) {
             Some(rule) => self.hold(slot, proposal.statements(), rule, view),
             None => Ok(None),
         }
@@ -138,14 +137,10 @@ impl Pops {
         may_be_gone: bool,
         view: View,
     ) -> Result<Option<u64>, Reply> {
-        match Rule::of_blocking_pop(self.setting, may_be_gone, self.version(&view)) {
+        match Rule::of_blocking_pop(self.setting, may_be_gone) {
             Some(rule) => self.hold(slot, std::slice::from_ref(attempt), rule, view),
             None => Ok(None),
         }
-    }
-
-    fn version(&self, view: &View) -> ClusterVersion {
-        self.ledger.log_version.max(view.settings.version())
     }
 
     fn hold(

@@ -36,7 +36,6 @@ use self::resets::Reset;
 use crate::config::RedeliverPops;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
-use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::store::Host;
 use crate::node::context::{Node, Setup};
 use crate::node::services::memory::shares::PoolLimit;
@@ -48,11 +47,8 @@ use crate::transport::send_queue::SendQueues;
 pub fn start(setup: &Setup) -> Redelivery {
     let open = if setup.is_simulated() { SendQueues::default } else { open_send_queues };
     let send_queues = LazyLock::new(open);
-    let is_in_log = |version: &ClusterVersion| setup.server.read(|it| it.log_has_version(*version));
-    let versions = [since::DISCARDED_POPS, since::REDELIVERY];
-    let log_version = versions.into_iter().find(is_in_log).unwrap_or_default();
     let limit = setup.limit(Pool::Pops);
-    let ledger = SharedLedger { log_version, limit, send_queues, pops: Mutex::default() };
+    let ledger = SharedLedger { limit, send_queues, pops: Mutex::default() };
     let redelivery = Redelivery {
         setting: setup.config.redis.redeliver_pops,
         host: setup.host,
@@ -108,8 +104,6 @@ pub struct Redelivery {
 /// What the connections share.
 #[derive(Default)]
 pub struct SharedLedger {
-    /// The recovered log has at least this version, even before the server has applied it.
-    log_version: ClusterVersion,
     /// While this much is in transit, further pops are not held, or under the strict rule refused.
     limit: PoolLimit,
     send_queues: LazyLock<SendQueues>,

@@ -8,7 +8,6 @@
 use std::time::Duration;
 
 use crate::config::limits::INQUIRY_ROUND_MS_MAX;
-use crate::kv::cluster::since;
 use crate::kv::store::HeldPops;
 use crate::node::context::Node;
 use crate::node::notifier::poll_until;
@@ -24,15 +23,12 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX * 3 
 
 /// The leader's side. It does nothing if the removal is going to be refused.
 pub fn announce(node: &Node, id: ServerId) {
-    let may_hold_pops = |server: &Server| {
-        server.contact(id) == Some(Contact::Responding)
-            && server.cluster().version() >= since::DISCARDED_POPS
-    };
+    let is_responding = |server: &Server| server.contact(id) == Some(Contact::Responding);
     let is_removable =
         |server: &Server| server.check_removal(id).is_ok() && !server.has_pending_member_change();
     if id.0 != node.config.id
         && node.redelivery.settler.is_started()
-        && node.server.read(|server| may_hold_pops(server) && is_removable(server))
+        && node.server.read(|server| is_responding(server) && is_removable(server))
         && let Some(peer) = node.peers.member(id)
     {
         let inquiry = Relayed::inquiry(&node.config, &peer, Topic::Removal, ());

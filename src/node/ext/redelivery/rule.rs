@@ -6,7 +6,6 @@
 
 use crate::config::RedeliverPops;
 use crate::kv::access::AclCategory;
-use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::request::{Action, Proposal, Statement};
 
 /// See [`verdict`](super::verdict).
@@ -21,26 +20,18 @@ pub(super) enum Rule {
 impl Rule {
     /// The rule for an attempt of a blocking pop, or `None` if it is not held. If the client
     /// `may_be_gone`, only a held pop can find out whether it is still there.
-    pub(super) fn of_blocking_pop(
-        setting: RedeliverPops,
-        may_be_gone: bool,
-        version: ClusterVersion,
-    ) -> Option<Rule> {
+    pub(super) fn of_blocking_pop(setting: RedeliverPops, may_be_gone: bool) -> Option<Rule> {
         if may_be_gone || setting == RedeliverPops::InDoubt {
-            (version >= since::REDELIVERY).then_some(Rule::Strict)
+            Some(Rule::Strict)
         } else if setting == RedeliverPops::OnFailure {
-            (version >= since::DISCARDED_POPS).then_some(Rule::Usual)
+            Some(Rule::Usual)
         } else {
             None
         }
     }
 
     /// The rule for any other write that pops, or `None` if it is not held.
-    pub(super) fn of_write(
-        setting: RedeliverPops,
-        proposal: &Proposal,
-        version: ClusterVersion,
-    ) -> Option<Rule> {
+    pub(super) fn of_write(setting: RedeliverPops, proposal: &Proposal) -> Option<Rule> {
         let is_wanted = setting == RedeliverPops::InDoubt;
         // A return must undo all of a transaction, or it would split the transaction.
         let is_undone_whole = proposal.only_pops();
@@ -48,10 +39,7 @@ impl Rule {
             return None;
         }
         let mut pops = proposal.statements().iter().filter(|it| it.pops());
-        let has_set_pop = pops.clone().any(is_set_pop);
-        let version_needed = if has_set_pop { since::HELD_SET_POPS } else { since::REDELIVERY };
-        let rule = if pops.all(is_set_pop) { Rule::Usual } else { Rule::Strict };
-        (version >= version_needed).then_some(rule)
+        Some(if pops.all(is_set_pop) { Rule::Usual } else { Rule::Strict })
     }
 }
 
@@ -84,16 +72,9 @@ mod tests {
             (&["LPOP q", "RPUSH done a"], None),
             (&["BLPOP q 0", "PUBLISH channel a"], None),
         ] {
-            let rule = |it| Rule::of_write(it, &transaction(lines), ClusterVersion::LATEST);
+            let rule = |it| Rule::of_write(it, &transaction(lines));
             let rules = [Never, OnFailure, InDoubt].map(rule);
             assert_eq!(rules, [None, None, rule_on_request], "{lines:?}");
         }
-    }
-
-    #[test]
-    fn a_transaction_is_not_held_while_the_log_cannot_hold_one_of_its_pops() {
-        let rule = |lines| Rule::of_write(InDoubt, &transaction(lines), since::REDELIVERY);
-        assert_eq!(rule(&["LPOP q"]), Some(Rule::Strict));
-        assert_eq!(rule(&["LPOP q", "SPOP s"]), None);
     }
 }

@@ -4,8 +4,6 @@
 //! Only the applier may access the state machine. After each batch it copies here what connections
 //! need: which scripts are stored.
 
-pub(crate) mod cache;
-
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -47,7 +45,6 @@ pub struct AppliedScripts {
     /// The memory of `table`, which can be read without its lock.
     table_bytes: AtomicU64,
     compiled_limit: PoolLimit,
-    pub cache: Arc<cache::Scripts>,
     /// The memory of the compiled scripts.
     pub compiled_bytes: AtomicU64,
     messages: LogSampler,

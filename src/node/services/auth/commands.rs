@@ -16,16 +16,13 @@ use crate::protocol::acl::{self, AclCommand, Credential, ParsedRule};
 use crate::server::gateway::Refusal;
 use crate::server::gateway::answer::Answer;
 
-/// A new cluster raises its version a moment after its first election.
-const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
-
 pub fn execute(node: &Node, client: &Client, command: &AclCommand) -> Reply {
     let show = |render: &dyn Fn(&Accounts) -> Reply| {
         current_users(node, client).map(|accounts| render(&accounts))
     };
     let result = match command {
         AclCommand::SetUser { name, rules } => set_user(node, client, name, rules),
-        AclCommand::DeleteUsers { names } => prepare_change(node, client, "DELUSER")
+        AclCommand::DeleteUsers { names } => prepare_change(node, client)
             .and_then(|_| change(node, client, &UserChange::Delete { names: names.clone() })),
         AclCommand::GetUser { name } => {
             show(&|accounts| acl::render::get_user(&accounts.users, name))
@@ -79,7 +76,7 @@ fn refusal(answer: Answer) -> Reply {
 }
 
 /// Makes sure that the cluster can take a change, and returns the current users.
-fn prepare_change(node: &Node, client: &Client, subcommand: &str) -> Result<Arc<Accounts>, Reply> {
+fn prepare_change(node: &Node, client: &Client) -> Result<Arc<Accounts>, Reply> {
     if let Some(exclusion) = node.server.exclusion() {
         return Err(Reply::no_leader(exclusion.explanation()));
     }
@@ -87,13 +84,6 @@ fn prepare_change(node: &Node, client: &Client, subcommand: &str) -> Result<Arc<
         Answer::Done(_) => {}
         answer => return Err(refusal(answer)),
     }
-    node.wait_until(VERSION_TIMEOUT, |server| server.check_users_supported().is_ok());
-    node.server.read(|server| server.check_users_supported()).map_err(|version| {
-        Reply::err(format!(
-            "ACL {subcommand} needs cluster version 6, and the cluster is at version {version}: \
-             upgrade every server; STATUS shows which are left"
-        ))
-    })?;
     // The change must apply to the `default` that the client sees, which has the file's password.
     if node.auth.directory.current().awaits_first_password
         && let PasswordFile::Read { hash, .. } = node.auth.password_file
@@ -117,7 +107,7 @@ fn set_user(
     if passwords > 2 * USER_PASSWORDS_MAX {
         return Err(Reply::from(UsersError::TooManyPasswords));
     }
-    let accounts = prepare_change(node, client, "SETUSER")?;
+    let accounts = prepare_change(node, client)?;
     let user = accounts.users.get(name).map(Arc::as_ref);
     let mut hasher = RuleHasher {
         node,

@@ -12,7 +12,6 @@ use super::passwords::{self, Digest, Parameters};
 use super::{Accounts, Auth, users};
 use crate::config::Password;
 use crate::config::limits::PASSWORD_HASH_ITERATIONS;
-use crate::kv::cluster::since;
 use crate::kv::users::{DEFAULT_USER, PeerSecret, Secret, UserChange};
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
@@ -71,9 +70,7 @@ fn run(node: &Node) {
         thread::sleep(if is_early { EARLY_INTERVAL } else { LATER_INTERVAL });
         let (accounts, is_committed) =
             (node.auth.directory.current(), !node.auth.has_recovered_users());
-        let may_propose = node
-            .server
-            .read(|it| it.raft().is_leader() && it.cluster().version() >= since::PEER_SECRET);
+        let may_propose = node.server.read(|it| it.raft().is_leader());
         let change = match accounts.users.peer_secret() {
             _ if !is_committed || accounts.is_provisional => continue,
             Some(PeerSecret { is_demanded: true, .. }) => {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use crate::config::limits::V1_ENTRY_BYTES_MAX;
 use crate::kv::StateMachine;
 use crate::kv::users::{UserChange, UsersError};
 use crate::node::client::wake_all;
@@ -46,11 +45,13 @@ pub fn publish(node: &Node, machine: &StateMachine) {
     wake_all(clients.iter().map(Arc::as_ref));
 }
 
-/// Submits a change that was authorized under `revision`. The cluster version must allow it.
+/// Far more than a user's rules may take.
+const CHANGE_BYTES_MAX: usize = 15 * 1024 * 1024;
+
+/// Submits a change that was authorized under `revision`.
 pub fn submit(node: &Node, change: &UserChange, revision: u64) -> Answer {
     let request = Request::user_change(change, revision);
-    // Far more than a user's rules may take, and more than an old member can be sent.
-    if matches!(&request.kind, RequestKind::Write(it) if it.len() > V1_ENTRY_BYTES_MAX) {
+    if matches!(&request.kind, RequestKind::Write(it) if it.len() > CHANGE_BYTES_MAX) {
         return Answer::Done(UsersError::UserTooBig.into());
     }
     node.execute(request, node.gateway_timeout())

@@ -1,8 +1,8 @@
 //! Two unrelated conditions of one server that the whole cluster must allow for.
 //!
 //! A server in either condition repeats a report to its peers, in an inquiry. A report expires, so
-//! a server that fails holds up nothing. No result of an entry depends on it, and a peer of an
-//! earlier release just closes the connection, so it needs no cluster version.
+//! a server that fails holds up nothing. No result of an entry depends on it, so it
+//! needs no cluster version.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;

@@ -4,11 +4,10 @@
 
 use super::{call_of, not_busy, propose};
 use crate::kv::bytes::{Bytes, parse_integer};
-use crate::kv::cluster::since;
 use crate::kv::commands::{Arguments, CommandRow, commands, is};
 use crate::kv::request::{FunctionAction, RestorePolicy, ScriptAction, ScriptCall};
 use crate::protocol::commands::{Context, Invocation, Parsed, Server, help};
-use crate::protocol::types::{InvalidRequest, Reply, excerpt};
+use crate::protocol::types::{InvalidRequest, excerpt};
 
 pub(in crate::protocol::commands) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Transactions;
@@ -58,7 +57,7 @@ fn call(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocatio
     call_of(context, arguments, |keys, values| Ok(ScriptCall::of_function(name, keys, values)))
 }
 
-fn function(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
+fn function(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let all = arguments.rest();
     let (name, words) = (arguments.subcommand()?, arguments.rest());
     let action = match (name, words) {
@@ -82,11 +81,7 @@ fn function(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invoc
             excerpt(&all[0])
         )),
     };
-    // An older cluster has no libraries, and its servers have always answered these two.
-    let is_older = context.cluster_version < since::FUNCTIONS;
     Ok(match action {
-        Ok(FunctionAction::Flush) if is_older => Invocation::Reply(Reply::Ok),
-        Ok(FunctionAction::List { .. }) if is_older => Invocation::Reply(Reply::List(Vec::new())),
         Ok(action) => propose(ScriptAction::Function(Box::new(action))),
         Err(text) => refuse(text),
     })

@@ -1,23 +1,18 @@
 //! EVAL, EVALSHA, their read-only forms, and SCRIPT.
 //!
 //! Here a script is only hashed. The state machine compiles, stores and runs it, so every one of
-//! these commands goes through the log. Below cluster version 6, [`known`] stands in for Lua.
+//! these commands goes through the log.
 
 pub(super) mod functions;
-mod known;
 
 use super::parse::request;
 use super::{Context, Invocation, Parsed, Server, help};
 use crate::config::limits::SCRIPT_TEXT_BYTES_MAX;
 use crate::kv::arity::Arity;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::since;
 use crate::kv::commands::{Arguments, CommandRow, commands, is};
 use crate::kv::request::{Action, ScriptAction, ScriptCall, digest_from_hex};
 use crate::protocol::types::InvalidRequest;
-
-pub(in crate::protocol) use known::writing_commands;
-pub use known::{ScriptCache, ScriptKind};
 
 pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Transactions;
@@ -73,14 +68,6 @@ fn eval(
     mut arguments: Arguments<'_>,
     is_by_digest: bool,
 ) -> Parsed<Invocation> {
-    let is_read_only = !arguments.spec.writes;
-    if context.cluster_version < since::SCRIPTS && !is_read_only {
-        return if is_by_digest {
-            known::eval_sha(context, arguments)
-        } else {
-            known::eval(context, arguments)
-        };
-    }
     let script = arguments.word()?;
     call_of(context, arguments, |keys, values| match is_by_digest {
         true => {
@@ -112,15 +99,8 @@ fn call_of(
 }
 
 /// SCRIPT LOAD script | EXISTS digest… | FLUSH [ASYNC|SYNC] | KILL | HELP
-fn script(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
+fn script(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let name = arguments.subcommand()?;
-    if context.cluster_version < since::SCRIPTS {
-        match (name, arguments.rest()) {
-            ("LOAD", [text, ..]) => return known::load(text),
-            ("EXISTS", names) => return Ok(known::exists(names, context.scripts)),
-            _ => {}
-        }
-    }
     Ok(match (name, arguments.rest()) {
         ("LOAD", words) => {
             Arity::exactly(1).check("SCRIPT LOAD", words.len())?;

@@ -7,9 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::StatusError;
 
-/// More of a server's view of itself and its cluster. The default describes a server that is too
-/// old to send these lines.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// More of a server's view of itself and its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusDetails {
     /// The cluster version that this server has applied.
     pub cluster_version: u32,
@@ -64,12 +63,6 @@ pub struct StatusDetails {
     pub small_read_replicas: Vec<u32>,
 }
 
-impl Default for StatusDetails {
-    fn default() -> StatusDetails {
-        StatusDetails::parse_lines(&[]).expect("every line is optional")
-    }
-}
-
 impl StatusDetails {
     /// The lines to add to the reply to STATUS.
     pub fn to_lines(&self) -> Vec<String> {
@@ -87,9 +80,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn details_round_trip_and_an_older_server_has_the_default() {
+    fn details_round_trip_and_empty_ones_are_omitted() {
         let mut details = StatusDetails::default();
-        assert_eq!(details.to_lines(), ["cluster_version: 1", "cluster_version_max: 1"]);
+        assert_eq!(details.to_lines(), ["cluster_version: 0", "cluster_version_max: 0"]);
         (details.cluster_version_max, details.upgrade_waits_for) = (2, vec![2, 3]);
         details.health = Some("cut-off".to_owned());
         details.client_addresses = [(1, "a:1".to_owned()), (2, "[::1]:2".to_owned())].into();

@@ -33,7 +33,7 @@ status_lines! {
     cluster: plain(),
     version: plain(),
     role: role(),
-    votes: yes_or_no().or(true),
+    votes: yes_or_no(),
     term: plain(),
     leader: id_or_dash(),
     voted_for: id_or_dash(),
@@ -41,12 +41,11 @@ status_lines! {
     applied: plain(),
     last_index: plain(),
     durable_index: plain(),
-    // A server without snapshots does not send the next five lines.
-    first_index: plain().or(1),
-    snapshot: plain().or(0),
-    snapshot_bytes: plain().or(0),
-    disk_full: yes_or_no().or(false),
-    memory_full: yes_or_no().or(false),
+    first_index: plain(),
+    snapshot: plain(),
+    snapshot_bytes: plain(),
+    disk_full: yes_or_no(),
+    memory_full: yes_or_no(),
     committed_in_term: yes_or_no(),
     connections: plain(),
     pending: plain(),
@@ -55,8 +54,8 @@ status_lines! {
 
 status_lines! {
     StatusDetails;
-    cluster_version: plain().or(1),
-    cluster_version_max: plain().or(1),
+    cluster_version: plain(),
+    cluster_version_max: plain(),
     entry_time_ms: optional(),
     entry_memory_bytes: optional(),
     store_limit_bytes: optional(),
@@ -87,7 +86,7 @@ impl<T> FieldFormat<T> {
         FieldFormat { print, parse, default: None }
     }
 
-    /// Sets the value for a line that is omitted, or that older servers do not send.
+    /// Sets the value for a line that is omitted.
     fn or(self, default: T) -> Self {
         FieldFormat { default: Some(default), ..self }
     }

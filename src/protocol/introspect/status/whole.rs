@@ -19,7 +19,7 @@ impl ServerStatus {
     pub fn parse_lines(lines: &[String]) -> Result<ServerStatus, StatusError> {
         let report = StatusReport::parse_lines(lines)?;
         let mut problems = Problem::parse_lines(lines);
-        // An older server has no list, and a newer one updates it only once a second.
+        // A server updates its list only once a second.
         for (is_full, kind) in
             [(report.disk_full, "disk-full"), (report.memory_full, "memory-full")]
         {

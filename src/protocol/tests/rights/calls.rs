@@ -2,15 +2,9 @@
 
 use super::Secured;
 
-fn upgraded() -> Secured {
-    let mut secured = Secured::admin();
-    secured.server.upgrade();
-    secured
-}
-
 #[test]
 fn a_listing_shows_only_readable_keys_in_every_database() {
-    let mut secured = upgraded();
+    let mut secured = Secured::admin();
     secured.call("SELECT 3\nHSET own:h f v\nSET own:s v");
     for number in 0..50 {
         secured.call(&format!("HSET secret:{number} f v"));
@@ -27,7 +21,7 @@ fn a_listing_shows_only_readable_keys_in_every_database() {
 
 #[test]
 fn the_client_names_of_once_belong_to_their_user() {
-    let mut secured = upgraded();
+    let mut secured = Secured::admin();
     secured.expect(&[("RPUSH secret a", ":1"), ("ONCE till 1 LPOP secret", "+a")]);
     secured.become_user("ann", "+@all ~own:*");
     secured.expect(&[("ONCE till 1 LPOP own:list", "_")]);
@@ -35,7 +29,7 @@ fn the_client_names_of_once_belong_to_their_user() {
 
 #[test]
 fn rules_name_the_types_and_their_commands() {
-    let mut secured = upgraded();
+    let mut secured = Secured::admin();
     secured.become_user("ann", "~* +@hash +@bitmap +object -hdel -object|freq");
     let allowed = [("HSET h f v", ":1"), ("GETBIT b 0", ":0"), ("OBJECT REFCOUNT h", ":1")];
     secured.expect(&allowed);
@@ -47,7 +41,7 @@ fn rules_name_the_types_and_their_commands() {
 /// A client that ignores the error would otherwise clear database 0.
 #[test]
 fn a_forbidden_select_disables_flushdb() {
-    let mut secured = upgraded();
+    let mut secured = Secured::admin();
     secured.become_user("ann", "~* +@all -select");
     secured.expect(&[("SELECT 1", "-NOPERM"), ("FLUSHDB", "-ERR FLUSHDB is refused")]);
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use crate::kv::cluster::ClusterVersion;
 use crate::protocol::tests::server::specs;
 
 use super::examples::{Example, USERS, load_script};
@@ -24,16 +23,15 @@ fn every_command_and_subcommand_has_an_example() {
 
 fn connect(rules: &str) -> Secured {
     let mut secured = Secured::admin();
-    secured.server.upgrade_to(ClusterVersion::LATEST);
     secured.expect(&[(&load_script(), "+")]);
     secured.set_user("reader", "on nopass");
     secured.become_user("ann", rules);
     secured
 }
 
-/// The entries after those that have raised the version and loaded the script.
+/// The entries after the one that has loaded the script.
 fn writes(secured: &Secured) -> u64 {
-    secured.server.machine.applied_index() - 2
+    secured.server.machine.applied_index() - 1
 }
 
 #[test]

@@ -82,15 +82,6 @@ fn each_user_has_its_own_once_clients() {
 }
 
 #[test]
-fn a_script_needs_the_command_that_it_writes_with() {
-    let mut secured = Secured::with("+@scripting ~*");
-    let release = format!("EVALSHA {} 1 lock me", &secured.call(&load_script())[1..]);
-    secured.expect(&[(&release, "-NOPERM User ann has no permissions to run the 'del' command")]);
-    secured.set_user("ann", "+del");
-    secured.expect(&[(&release, ":0")]);
-}
-
-#[test]
 fn a_denied_command_does_not_cache_its_script() {
     let name = Secured::admin().call(&load_script());
     Secured::with("+@all -script|load ~*").expect(&[

@@ -3,7 +3,7 @@
 use crate::protocol::{Limits, Session};
 
 use super::Secured;
-use crate::protocol::tests::server::{array, scripts, steps, words};
+use crate::protocol::tests::server::{array, steps, words};
 
 const PASSWORD: &str = "Zq7xw";
 
@@ -110,7 +110,7 @@ fn with_users_an_unknown_word_never_quotes_its_arguments() {
 
 #[test]
 fn a_partial_or_malformed_request_shows_no_part_of_a_password() {
-    let mut session = Session::new(7, String::new(), Limits::default(), scripts());
+    let mut session = Session::new(7, String::new(), Limits::default());
     session.push(format!("AUTH {PASSWORD}").as_bytes());
     assert_hidden(&format!("{session:?}"), b"AUTH");
     let reply = Secured::open().receive(format!("*2\r\n$4\r\nAUTH\r\n{PASSWORD}\r\n"));

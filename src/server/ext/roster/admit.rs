@@ -2,7 +2,7 @@
 
 use super::{Admission, AdmissionError, AdmissionStep, Contact};
 use crate::config::naming;
-use crate::kv::cluster::{Control, IdUse, since};
+use crate::kv::cluster::{Control, IdUse};
 use crate::kv::roster::{Addresses, RosterChange, State};
 use crate::raft::Refused;
 use crate::raft::types::ServerId;
@@ -32,14 +32,14 @@ impl Server {
         if !self.is_roster_current() {
             return Ok(AdmissionStep::Committing);
         }
+        if !self.has_roster() {
+            return Ok(AdmissionStep::RaisingVersion);
+        }
         let occupant = self.occupant(request.place);
-        if request.is_read_replica {
-            if !self.log_has_version(since::READ_REPLICAS) {
-                return Err(AdmissionError::NoReadReplicas(self.cluster.version()));
-            }
-            if let Some(other) = occupant.filter(|it| !self.is_read_replica(*it)) {
-                return Err(AdmissionError::NotReadReplica(other));
-            }
+        if request.is_read_replica
+            && let Some(other) = occupant.filter(|it| !self.is_read_replica(*it))
+        {
+            return Err(AdmissionError::NotReadReplica(other));
         }
         if let Some(occupant) = occupant
             && let Some(step) = self.step_if_requested(request, occupant)?
@@ -61,23 +61,12 @@ impl Server {
 
         // Everything that could refuse the admission is checked before anything is removed.
         let admit = self.plan_admission(request, occupant)?;
-        match self.check_roster_supported(occupant) {
-            Ok(None) => {}
-            Ok(Some(unknown)) => return Ok(AdmissionStep::Listening(unknown)),
-            // The one exception. Two servers with empty disks would wait for each other, and an
-            // empty disk in this place shows that its former server will not return anyway.
-            Err(AdmissionError::Down(_)) if request.directory.is_some() && occupant.is_some() => {
-                coverage::reached(Branch::AdmissionDespiteDown);
-            }
-            Err(error) => return Err(error),
-        }
         self.check_space()?;
         match occupant {
             Some(former) if self.is_read_replica(former) => {
                 self.replace_replica_if_silent(former, admit)
             }
             Some(former) => self.remove_if_silent(former),
-            None if !self.has_roster() => Ok(AdmissionStep::RaisingVersion),
             None if request.is_read_replica => self.add_replica(admit),
             None => self.commit(Control::Roster(vec![admit])),
         }
@@ -181,30 +170,6 @@ impl Server {
         }
     }
 
-    /// Checks that the cluster version has the roster, or will rise that far once `former` is
-    /// removed. Returns a member whose version is not known yet, if there is one.
-    pub(super) fn check_roster_supported(
-        &self,
-        former: Option<ServerId>,
-    ) -> Result<Option<ServerId>, AdmissionError> {
-        if self.log_has_version(since::ROSTER) {
-            return Ok(None);
-        }
-        let (mut unknown, mut down) = (None, None);
-        let members = self.raft.membership().servers().chain(self.raft.learner());
-        for server in members.filter(|&server| Some(server) != former) {
-            match (self.supported_version(server), self.contact(server)) {
-                (Some(version), _) if version < since::ROSTER => {
-                    return Err(AdmissionError::TooOld { server, version });
-                }
-                (_, Some(Contact::Silent)) => down = Some(server),
-                (Some(_), Some(Contact::Responding)) => {}
-                _ => unknown = Some(server),
-            }
-        }
-        down.map_or(Ok(unknown), |server| Err(AdmissionError::Down(server)))
-    }
-
     fn remove_if_silent(&mut self, former: ServerId) -> Step {
         if self.contact(former) != Some(Contact::Silent) {
             return Ok(AdmissionStep::Listening(former));
@@ -213,15 +178,11 @@ impl Server {
             return Ok(AdmissionStep::Committing);
         }
         self.check_removal(former)?;
-        if self.log_has_version(since::VACATED_PLACES) {
-            // The record precedes the removal in the log, so whoever sees the smaller membership
-            // can tell that it is not final. If the removal is lost, `reconcile` corrects it.
-            self.propose_roster(vec![RosterChange::Vacate(former.0)])?;
-            self.raft.remove_server(former)?;
-            self.report_used_id(former);
-        } else {
-            self.remove_member(former)?;
-        }
+        // The record precedes the removal in the log, so whoever sees the smaller membership can
+        // tell that it is not final. If the removal is lost, `reconcile` corrects it.
+        self.propose_roster(vec![RosterChange::Vacate(former.0)])?;
+        self.raft.remove_server(former)?;
+        self.report_used_id(former);
         coverage::reached(Branch::FormerRemoved);
         Ok(AdmissionStep::Removing(former))
     }

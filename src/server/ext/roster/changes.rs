@@ -3,7 +3,7 @@
 use super::AdmissionError;
 use super::admit::{Step, is_transient};
 use crate::config::naming;
-use crate::kv::cluster::{Control, since};
+use crate::kv::cluster::Control;
 use crate::kv::roster::{Addresses, RosterChange, State};
 use crate::raft::Refused;
 use crate::raft::types::{Index, ServerId};
@@ -11,11 +11,10 @@ use crate::server::Server;
 use crate::server::ext::upgrade::control_of;
 
 impl Server {
-    /// See [`crate::raft::Raft::add_server`]. From cluster version 6 on, it also refuses with
-    /// `ChangeUnderWay` while the server's place has another [`occupant`](Self::occupant).
+    /// See [`crate::raft::Raft::add_server`]. It also refuses with `ChangeUnderWay` while the
+    /// server's place has another [`occupant`](Self::occupant).
     pub fn add_server(&mut self, server: ServerId) -> Result<(), Refused> {
         if self.raft.is_leader()
-            && self.log_has_version(since::ROSTER)
             && naming::is_server_id(server.0)
             && !self.raft.membership().contains(server)
             && self.is_place_taken(server)
@@ -42,8 +41,8 @@ impl Server {
             })
     }
 
-    /// See [`crate::raft::Raft::remove_server`]. From cluster version 6 on, it also cancels an
-    /// admission, and applies the stricter test of [`check_removal`](Self::check_removal).
+    /// See [`crate::raft::Raft::remove_server`]. It also cancels an admission, and applies the
+    /// stricter test of [`check_removal`](Self::check_removal).
     pub fn remove_server(&mut self, server: ServerId) -> Result<(), Refused> {
         let done = self.remove_member(server);
         self.relay();
@@ -52,8 +51,7 @@ impl Server {
 
     pub(super) fn remove_member(&mut self, server: ServerId) -> Result<(), Refused> {
         let is_voter = self.raft.membership().contains(server);
-        if self.raft.is_leader() && server != self.raft.id() && self.log_has_version(since::ROSTER)
-        {
+        if self.raft.is_leader() && server != self.raft.id() {
             self.prepare_removal(server, is_voter)?;
         }
         self.raft.remove_server(server)?;
@@ -104,7 +102,6 @@ impl Server {
     fn step_addresses(&mut self, place: u32, addresses: Addresses) -> Result<bool, AdmissionError> {
         self.check_leader()?;
         self.check_request(place, Some(&addresses))?;
-        self.check_roster_supported(None)?;
         if !self.is_roster_current() || !self.has_roster() {
             return Ok(false);
         }

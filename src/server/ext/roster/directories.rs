@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::kv::cluster::{Control, IdUse, since};
+use crate::kv::cluster::{Control, IdUse};
 use crate::raft::types::{ServerId, Term};
 use crate::server::Server;
 
@@ -99,7 +99,6 @@ impl Server {
             }
         }
         if !due.is_empty()
-            && self.log_has_version(since::DIRECTORY_IDS)
             && self.majority_can_write()
             && self.propose_control(&Control::RecordDirectories(due.clone())).is_ok()
         {

@@ -37,7 +37,8 @@ use self::contact::Joiner;
 use self::directories::Directories;
 pub use self::request::{Admission, AdmissionError, AdmissionStep};
 use crate::config::naming;
-use crate::kv::cluster::{Control, since};
+use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::Control;
 use crate::kv::roster::{Addresses, Roster, RosterChange};
 use crate::raft::Refused;
 use crate::raft::types::{Index, ServerId, Term};
@@ -48,8 +49,8 @@ use crate::server::Server;
 pub(in crate::server) struct Places {
     /// The addresses in this server's own file, by place.
     configured: BTreeMap<u32, Addresses>,
-    /// The highest id that is known to have been used, by place. Below cluster version 6, a removed
-    /// server may leave no trace in the replicated state.
+    /// The highest id that is known to have been used, by place. A server that was removed below
+    /// cluster version 6 may have left no trace in the replicated state.
     used: BTreeMap<u32, ServerId>,
     /// The state machine's applied index when it last reported the roster.
     pub(in crate::server) applied_index: Index,
@@ -132,8 +133,9 @@ impl Server {
         self.raft.is_leader() && !(self.raft.can_change_membership() && self.is_roster_current())
     }
 
+    /// It is false for a moment, between the election in a new cluster and its first version.
     fn has_roster(&self) -> bool {
-        self.cluster.version() >= since::ROSTER
+        self.cluster.version() >= ClusterVersion::OLDEST_SERVED
     }
 
     fn propose_roster(&mut self, changes: Vec<RosterChange>) -> Result<(), Refused> {

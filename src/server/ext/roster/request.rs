@@ -5,7 +5,6 @@ use std::fmt;
 use thiserror::Error;
 
 use crate::config::naming::{PLACE_MAX, list};
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::roster::Addresses;
 use crate::raft::Refused;
 use crate::raft::types::ServerId;
@@ -135,17 +134,6 @@ pub enum AdmissionError {
         /// Those that cannot.
         unavailable: Vec<ServerId>,
     },
-    /// A member's binary does not support the roster.
-    #[error("{server} supports only cluster version {version}, and this needs 4; upgrade it first")]
-    TooOld {
-        /// The member.
-        server: ServerId,
-        /// The highest version that it supports.
-        version: ClusterVersion,
-    },
-    /// The cluster version is too low, and cannot rise while this member is down.
-    #[error("this needs cluster version 6, which must wait for {0}; start or remove that server")]
-    Down(ServerId),
     /// The place has used all of its ids.
     #[error("place {0} has no ids left; use another place")]
     NoIdsLeft(u32),
@@ -155,12 +143,6 @@ pub enum AdmissionError {
     /// The core has refused the change.
     #[error("{0}")]
     Refused(Refused),
-    /// The cluster version has no read replicas.
-    #[error(
-        "a read replica needs cluster version 7, and the cluster has {0}; upgrade and start all \
-         servers first"
-    )]
-    NoReadReplicas(ClusterVersion),
     /// The request is for a read replica, and this server is not one.
     #[error("{0} is not a read replica; see `raft-server member list`")]
     NotReadReplica(ServerId),

@@ -21,7 +21,6 @@ use self::clock_offset::RecordedOffset;
 use self::downtime::Restart;
 pub(crate) use self::late_entries::may_set_deadline;
 use self::time_of_day::LoggedOffset;
-use crate::kv::cluster::since;
 use crate::raft::types::{EntryId, Index, ServerId, Term, Timestamp};
 use crate::server::Server;
 use crate::server::clock::LogClock;
@@ -101,7 +100,6 @@ impl Server {
     pub(in crate::server) fn read_clocks(&self) -> Clocks {
         let monotonic_ms = self.clock.monotonic_ms();
         let wall_ms = (self.time.wall_minus_monotonic_ms)
-            .filter(|_| self.log_has_version(since::TIME_OF_DAY))
             .map(|difference_ms| monotonic_ms.saturating_add_signed(difference_ms));
         Clocks { log: self.clock.now(), monotonic_ms, wall_ms }
     }

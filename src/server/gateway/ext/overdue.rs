@@ -58,7 +58,7 @@ impl Gateway {
         }
         let deadline_ticks = self.options.deadline_ticks;
         let mut until = request.admitted_at + deadline_ticks / RETRY_DIVISOR;
-        // At cluster version 1 there is no time of day, however many entries are applied.
+        // Until a leader has set the time of day, there is none, however many entries are applied.
         if !too_old.lacks_time_of_day {
             until = until.max(self.reads.applied_at + deadline_ticks / STALL_DIVISOR);
         }

@@ -37,7 +37,7 @@ fn add(place: u32, host: &str) -> Admission {
 }
 
 fn cluster_of(size: u32) -> Cluster {
-    cluster_at(size, ClusterVersion::V6)
+    cluster_at(size, ClusterVersion::LATEST)
 }
 
 fn cluster_at(size: u32, version: ClusterVersion) -> Cluster {
@@ -48,7 +48,7 @@ fn cluster_at(size: u32, version: ClusterVersion) -> Cluster {
 impl Cluster {
     /// Starts a server that supports the roster in a new directory.
     fn start_empty(&mut self, id: u32, directory: u64) {
-        self.join(id, directory, ClusterVersion::V6);
+        self.join(id, directory, ClusterVersion::LATEST);
     }
 
     fn set_disk(&mut self, id: u32, level: Level) {

@@ -6,11 +6,11 @@ use super::cluster::{Cluster, Setup};
 use super::support::{read, stale_read, write};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
-use crate::kv::reply::{InvalidRequest, Reply};
+use crate::kv::reply::Reply;
 use crate::kv::request::{
     Command, Condition, Deadline, DeadlineFormat, Expiry, Query, RangeLimit, SetReply,
 };
-use crate::raft::types::{Index, ServerId};
+use crate::raft::types::ServerId;
 use crate::server::gateway::{self, Answer, ClientId, Refusal, Request, Slot};
 
 const HOUR_MS: i64 = 3_600_000;
@@ -375,13 +375,4 @@ fn pipelined_gets_do_not_return_a_key_after_its_deadline() {
     assert_eq!(cluster.ask(1, gets(["other", "lock"])), Answer::Refused(Refusal::NotInTime));
     let replies = Reply::List(vec![Reply::Value("v".into()), Reply::Nothing]);
     assert_eq!(cluster.ask(1, gets(["other", "absent"])), Answer::Done(replies));
-}
-
-#[test]
-fn version_1_has_no_time_of_day() {
-    let mut cluster = cluster_at(3, ClusterVersion::V1);
-    cluster.set_all_errors(HOUR_MS);
-    let answer = cluster.ask(1, read(Query::Time));
-    assert_eq!(answer, Answer::Done(InvalidRequest::NoTimeOfDay.into()));
-    assert_eq!(cluster.server(1).raft().log().last_index(), Index(1));
 }

@@ -7,7 +7,6 @@
 use super::HistoryChecker;
 use crate::config::limits::ONCE_IDLE_MS_MAX;
 use crate::kv::StateMachine;
-use crate::kv::cluster::since;
 use crate::kv::reply::{Error, InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Proposal, RequestId, encoding};
 use crate::kv::snapshot::{self, Restore};
@@ -22,9 +21,6 @@ impl HistoryChecker<'_> {
             return Ok(());
         }
         let mut machine = a_day_later(machine);
-        if machine.cluster().version() < since::EVICTED_CLIENTS {
-            return Ok(());
-        }
         for (sequence, write) in (1..).zip(executed) {
             let mut command = encoding::encode(&write, 0);
             let request = RequestId { server: u32::MAX, incarnation: 1, sequence };

@@ -188,10 +188,8 @@ impl Replay {
     ) {
         let bytes = &command.0;
         if let Some(control) = encoding::decode_control(bytes) {
-            match control {
-                Control::SetTimeOffset(offset_ms) => self.model.set_time_offset(offset_ms),
-                Control::RaiseVersion(version) => self.model.raise_version(version),
-                _ => {}
+            if let Control::SetTimeOffset(offset_ms) = control {
+                self.model.set_time_offset(offset_ms);
             }
             return;
         }

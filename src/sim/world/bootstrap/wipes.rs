@@ -1,7 +1,7 @@
 //! Replaces a host's disk with an empty one, or damages it so that its server cannot start.
 
 use super::{Place, Timer, draw_mode};
-use crate::kv::cluster::since;
+use crate::kv::cluster::ClusterVersion;
 use crate::raft::quorum::Membership;
 use crate::raft::types::Index;
 use crate::server::bootstrap::Mode;
@@ -140,8 +140,8 @@ impl World {
     /// Once the cluster is running, a new disk comes with the file that lists all places.
     fn place_after_wipe(&mut self, host: HostId) -> Place {
         let (servers, has_run) = (self.plan.servers, self.stats.leaders > 0);
-        let has_roster =
-            (self.view().running()).any(|(_, it)| it.server.cluster().version() >= since::ROSTER);
+        let has_roster = (self.view().running())
+            .any(|(_, it)| it.server.cluster().version() >= ClusterVersion::OLDEST_SERVED);
         let (has_joined, run) = (!self.is_empty(host), self.run());
         let mode = match has_roster {
             _ if run.replicas.must_only_join(host, has_joined) => Mode::Join,

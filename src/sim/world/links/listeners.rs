@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::{Leaving, Link, Purpose, Role};
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::since;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
@@ -57,7 +57,7 @@ impl World {
         let is_due = self.links.random.chance(feature.choose(self.plan.seed, 600, 20));
         if !is_due
             || self.nemesis.stopped
-            || self.server(host).cluster().version() < since::CHANNELS
+            || self.server(host).cluster().version() < ClusterVersion::OLDEST_SERVED
         {
             return Ok(());
         }

@@ -256,7 +256,7 @@ impl Link {
         if ["TRYAGAIN", "NOLEADER", "CLUSTERDOWN"].into_iter().any(has_code) {
             return Ok(Outcome::Refused);
         }
-        let is_too_new = ["cluster version", "only database 0", "DB index", "NOSCRIPT"]
+        let is_too_new = ["cluster version", "DB index", "NOSCRIPT"]
             .iter()
             .any(|reason| String::from_utf8_lossy(bytes).contains(reason));
         let may_fail = matches!(self.role, Role::User(_) | Role::Listener(_))

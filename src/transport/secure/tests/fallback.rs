@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::transport::handshake::ClusterFault;
-use crate::transport::tests::accept_peer;
 
 fn optional(tls: PeerTls) -> PeerTls {
     PeerTls { is_required: false, ..tls }
@@ -27,19 +26,6 @@ fn dial_against(
     })
 }
 
-/// A server that knows neither TLS nor fault requests.
-fn older_server(socket: Arc<TcpStream>) {
-    drop(accept_peer(socket, &identity(CLUSTER, 1), &PEERS, &History::default()));
-}
-
-fn refuse_in_version_6(socket: &TcpStream) {
-    let (channel, deadline) = (Channel::plain(socket), Instant::now() + TIMEOUT);
-    wire::receive(channel, deadline).expect("a packet");
-    let mut refusal = b"RAFTPEER\x06\0\0\0\x03\x02\0no".to_vec();
-    refusal.extend(crc32fast::hash(&refusal).to_le_bytes());
-    wire::write_all(channel, &refusal, deadline).expect("it is open");
-}
-
 #[test]
 fn two_servers_use_tls_if_both_can_and_plain_text_if_both_may() {
     let pki = Pki::new();
@@ -51,11 +37,10 @@ fn two_servers_use_tls_if_both_can_and_plain_text_if_both_may() {
     ];
     for (dialler, row) in modes(2).iter().zip(expected) {
         let acceptors = modes(1);
-        let current = acceptors.iter().map(|tls| {
+        let outcomes = acceptors.iter().map(|tls| {
             dial_against(dialler.as_ref(), |socket| drop(accept_as_first(socket, tls.as_ref())))
         });
-        let older = (dial_against(dialler.as_ref(), older_server), row[0]);
-        for ((dialled, _), expected) in current.zip(row).chain([older]) {
+        for ((dialled, _), expected) in outcomes.zip(row) {
             match expected {
                 Ok(is_encrypted) => assert_eq!(dialled.expect("a link"), is_encrypted),
                 Err(reason) => assert_fails(&dialled, reason),
@@ -83,11 +68,9 @@ fn a_bad_certificate_on_either_side_does_not_lead_to_plain_text() {
 }
 
 #[test]
-fn an_older_server_is_not_mistaken_for_one_that_refuses_a_fault() {
+fn the_refusal_of_a_fault_has_its_reason() {
     let (listener, address) = listen();
     let acceptor = thread::spawn(move || {
-        older_server(next_connection(&listener));
-        refuse_in_version_6(&next_connection(&listener));
         let opening = Opening::receive(next_connection(&listener), None).expect("a request");
         opening.answer_fault_request(&identity(CLUSTER, 1), &PEERS, |_, _| Err("off".to_owned()))
     });
@@ -95,7 +78,6 @@ fn an_older_server_is_not_mistaken_for_one_that_refuses_a_fault() {
     let dialler =
         Dialler { ours, peer: ServerId(1), timeout: TIMEOUT, security: &PeerSecurity::default() };
     let request = || dialler.request_fault(&address.to_string(), &ClusterFault::Heal);
-    assert_eq!([request(), request()].map(|it| it.expect("no error")), [None, None]);
     assert_fails(&request(), "refused by the peer: off");
     acceptor.join().expect("the acceptor does not panic").expect("it has replied");
 }

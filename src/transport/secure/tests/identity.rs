@@ -1,22 +1,19 @@
 //! A connection speaks only for the server that its certificate names.
 
 use super::*;
-use crate::transport::handshake::{
-    ClusterFault, OLDEST_PEER_PROTOCOL_VERSION, PEER_PROTOCOL_VERSION, fault,
-};
+use crate::transport::handshake::{ClusterFault, fault};
 
 /// Sends a hello to server 1 with any certificate, even one that a server would not load.
 fn greet(
     socket: &TcpStream,
     config: &Arc<rustls::ClientConfig>,
-    version: u32,
     claimed: &Identity,
 ) -> Result<Identity, HandshakeError> {
     let (host, deadline) = (ServerName::from(socket.peer_addr()?.ip()), Instant::now() + TIMEOUT);
     let connection = ClientConnection::new(Arc::clone(config), host).expect("a configuration");
     let session = complete(connection.into(), socket, deadline)?;
     let channel = Channel { socket, session: Some(&session) };
-    handshake::initiate(channel, version, claimed, ServerId(1), &History::default(), deadline)
+    handshake::initiate(channel, claimed, ServerId(1), &History::default(), deadline)
 }
 
 /// Certificates, each with the server that it certifies or the acceptor's reason for refusing it.
@@ -43,16 +40,15 @@ fn a_dialler_is_accepted_only_as_the_server_in_its_certificate() {
     let first = pki.server(CLUSTER, 1);
     let claims = [CLUSTER, "theirs"].map(|cluster| (1..=4).map(move |id| identity(cluster, id)));
     let claims: Vec<Identity> = claims.into_iter().flatten().collect();
-    let mut versions = (OLDEST_PEER_PROTOCOL_VERSION..=PEER_PROTOCOL_VERSION).cycle();
     for (certificate, certified) in certificates(&pki) {
         let files = certificate.map(|issued| pki.write(&issued));
         let files = files.as_ref().map(|(certificate, key)| (&**certificate, &**key));
         let config = tls::client_config(&pki.path("ca"), files).expect("valid files");
-        for (claimed, version) in claims.iter().zip(&mut versions) {
-            println!("{certified:?} claims {claimed:?} in version {version}");
+        for claimed in &claims {
+            println!("{certified:?} claims {claimed:?}");
             let ((accepted, touched), dialled) = connected(
                 |socket| accept_as_first(socket, Some(&first)),
-                |socket| greet(&socket, &config, version, claimed),
+                |socket| greet(&socket, &config, claimed),
             );
             match certified {
                 Ok(id) if id == claimed.server.0 => {
@@ -106,8 +102,8 @@ fn an_acceptor_cannot_answer_for_another_server() {
             |socket| {
                 let session = secure_with_first(&socket, &second);
                 let channel = Channel { socket: &socket, session: Some(&session) };
-                let (version, ours) = (PEER_PROTOCOL_VERSION, identity(CLUSTER, 2));
-                handshake::initiate(channel, version, &ours, ServerId(3), &history, deadline)
+                let ours = identity(CLUSTER, 2);
+                handshake::initiate(channel, &ours, ServerId(3), &history, deadline)
             },
         );
         assert_fails(&dialled, "the certificate of n1 cannot speak for n3");

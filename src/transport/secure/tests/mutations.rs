@@ -6,7 +6,6 @@ use std::net::Shutdown;
 use fastrand::Rng;
 
 use super::*;
-use crate::transport::handshake::PEER_PROTOCOL_VERSION;
 
 fn seeds(count: u64) -> impl Iterator<Item = Rng> {
     (0..count).inspect(|seed| println!("seed {seed}")).map(Rng::with_seed)
@@ -35,7 +34,7 @@ fn hello() -> Vec<u8> {
 fn greet(channel: Channel<'_>) -> Result<Identity, HandshakeError> {
     let ours = Identity { run_id: 5, ..identity(CLUSTER, 2) };
     let (history, deadline) = (History::default(), Instant::now() + TIMEOUT);
-    handshake::initiate(channel, PEER_PROTOCOL_VERSION, &ours, ServerId(1), &history, deadline)
+    handshake::initiate(channel, &ours, ServerId(1), &history, deadline)
 }
 
 /// Server 3 sends variations of the hello of server 2. Most have a valid checksum, and some differ

@@ -98,16 +98,17 @@ fn filters_select_exactly_their_clients(cluster: &Cluster, admin: &mut Connectio
     expect(
         ann,
         &[
-            ("CLIENT SETNAME n", "+OK"),
+            ("CLIENT SETNAME \"it's\"", "+OK"),
             ("CLIENT SETINFO lib-name py", "+OK"),
             ("CLIENT KILL TYPE normal", "-NOPERM"),
         ],
     );
     let line = &ann.request("CLIENT INFO")[1];
-    assert!(line.ends_with(" name=n resp=1"), "as in release 0.1.0: {line}");
+    assert!(line.contains(" name=it's age="), "as in Redis: {line}");
+    assert!(admin.request("CLIENT LIST").iter().any(|line| line.contains(" name=it's age=")));
     let own = fields(line);
     let shown = ["name", "user", "lib-name", "cmd", "multi", "resp", "laddr"].map(|it| &own[it]);
-    assert_eq!(shown, ["n", "ann", "py", "client|info", "-1", "1", &cluster.address(1)]);
+    assert_eq!(shown, ["it's", "ann", "py", "client|info", "-1", "1", &cluster.address(1)]);
 
     let (mut feed, _) = connect(cluster, "");
     feed.integer("FEED k");

@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Instant;
 
 use raft_server::internals::transport::channel::Channel;
-use raft_server::internals::transport::handshake::{self, PEER_PROTOCOL_VERSION, PeerHistory, Run};
+use raft_server::internals::transport::handshake::{self, ClusterVersions, PeerHistory, Run};
 use raft_server::raft::types::ServerId;
 
 use super::{peer_links, wait_for_links, wait_for_log};
@@ -15,6 +15,9 @@ use crate::support::{Access, Authority, Cluster, Identity, REPLY_TIMEOUT, Stream
 pub(super) struct NoHistory;
 
 impl PeerHistory for NoHistory {
+    fn cluster_versions(&self) -> ClusterVersions {
+        ClusterVersions { supported: 10, required: 9 }
+    }
     fn last_met(&self, _peer: ServerId) -> Option<Run> {
         None
     }
@@ -44,15 +47,8 @@ fn hello(cluster: &Cluster, from: usize, to: usize) -> Vec<u8> {
     capture.shutdown(std::net::Shutdown::Write).expect("half-close");
     let (ours, to) = (identity(cluster, from), ServerId(to as u32));
     let deadline = Instant::now() + REPLY_TIMEOUT;
-    handshake::initiate(
-        Channel::plain(&socket),
-        PEER_PROTOCOL_VERSION,
-        &ours,
-        to,
-        &NoHistory,
-        deadline,
-    )
-    .expect_err("nobody answers");
+    handshake::initiate(Channel::plain(&socket), &ours, to, &NoHistory, deadline)
+        .expect_err("nobody answers");
     drop(socket);
     let mut bytes = Vec::new();
     capture.read_to_end(&mut bytes).expect("the hello");

@@ -45,7 +45,9 @@ impl Server {
         let (last, is_provisional) = (EntryId::new(Term(0), Index(0)), users != Users::default());
         let recovered = RecoveredUsers { users: users.clone(), last, is_provisional };
         let auth = Auth::new(recovered, password_file, TIMEOUT, &Spawner::new());
-        Server { auth: Arc::new(auth), settings: Arc::default(), users, index: 0 }
+        let settings = Arc::<RuntimeSettings>::default();
+        settings.raise_version(ClusterVersion::OLDEST_SERVED);
+        Server { auth: Arc::new(auth), settings, users, index: 0 }
     }
 
     fn with_authentication() -> Server {

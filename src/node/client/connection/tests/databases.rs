@@ -1,14 +1,7 @@
 //! SELECT, the local steps of a transaction, and requests that wait for the cluster version.
 
 use super::*;
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::{RequestId, encoding};
-
-fn upgraded() -> Driver {
-    let driver = driver();
-    driver.connection.settings.raise_version(ClusterVersion::V6);
-    driver
-}
 
 impl Driver {
     /// Advances until the connection needs something.
@@ -37,14 +30,14 @@ impl Driver {
 
 #[test]
 fn sets_and_gets_are_merged_in_every_database() {
-    let mut driver = upgraded();
+    let mut driver = driver();
     assert_eq!(driver.run("SELECT 2\nSET a 1\nSET b 2\nGET a\nGET b\n"), READ);
     assert_eq!(driver.slots(), [1, 3]);
 }
 
 #[test]
 fn the_retry_of_a_refused_pipeline_starts_in_the_same_database() {
-    let mut driver = upgraded();
+    let mut driver = driver();
     assert_eq!(driver.run("INCR a\nSELECT 2\nINCR b\n"), DriverAction::Wait);
     driver.refuse(0);
     driver.run("");
@@ -60,7 +53,7 @@ fn a_queued_select_takes_effect_only_if_its_transaction_is_executed() {
     for (answer, database) in
         [(Answer::Done(executed), 2), (Answer::Done(Reply::NullList), 0), (Answer::Unknown, 0)]
     {
-        let mut driver = upgraded();
+        let mut driver = driver();
         assert_eq!(
             driver.run("MULTI\nINCR a\nSELECT 2\nINCR b\nEXEC\nINCR c\n"),
             DriverAction::Wait
@@ -73,14 +66,14 @@ fn a_queued_select_takes_effect_only_if_its_transaction_is_executed() {
 }
 
 #[test]
-fn a_call_waits_until_the_cluster_version_is_known() {
+fn a_write_waits_until_the_cluster_version_is_known() {
     for (version, requests, output) in
-        [(ClusterVersion::V6, 1, vec![]), (ClusterVersion::V1, 0, vec!["-ERR"])]
+        [(ClusterVersion::V9, 1, vec![]), (ClusterVersion::V8, 0, vec!["-ERR"])]
     {
-        let mut driver = driver();
+        let mut driver = Driver::without_version(&LimitsSection::default());
         assert_eq!(
-            driver.run("HSET h f v\n"),
-            DriverAction::Execute(Box::new(ServerCommand::LearnVersion))
+            driver.run("SET k v\n"),
+            DriverAction::Execute(Box::new(ServerCommand::LearnVersion(ClusterVersion::V9)))
         );
         driver.connection.settings.raise_version(version);
         driver.connection.complete_command(Reply::Ok);
@@ -92,24 +85,14 @@ fn a_call_waits_until_the_cluster_version_is_known() {
 
 #[test]
 fn a_transaction_that_is_refused_for_lack_of_the_version_keeps_its_watches() {
-    let mut driver = driver();
+    let mut driver = Driver::without_version(&LimitsSection::default());
     driver.watch(0);
     driver.run("MULTI\nHSET h f v\nEXEC\n");
     driver.connection.complete_command(Reply::busy("try again"));
     driver.run("");
     assert!(driver.pause());
-    assert_eq!(driver.send_words(), ["+OK", "+OK", "-TRYAGAIN", "-EXECABORT"]);
+    assert_eq!(driver.send_words(), ["+OK", "+OK", "-TRYAGAIN", "-TRYAGAIN"]);
+    driver.connection.settings.raise_version(ClusterVersion::OLDEST_SERVED);
     driver.run("MULTI\nINCR n\nEXEC\n");
     assert_eq!(driver.watched_at(), [7]);
-}
-
-#[test]
-fn a_select_that_is_refused_for_lack_of_the_version_ends_the_connection() {
-    let mut driver = driver();
-    driver.run("SELECT 9\nINCR a\n");
-    driver.connection.complete_command(Reply::busy("try again"));
-    driver.run("");
-    assert_eq!(driver.send_words(), ["-TRYAGAIN"]);
-    assert_eq!(driver.run(""), DriverAction::ShutDownOutput);
-    assert!(driver.requests.is_empty());
 }

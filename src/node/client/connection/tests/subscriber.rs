@@ -2,7 +2,6 @@
 
 use super::{Driver, DriverAction, driver};
 use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::reply::Reply;
 use crate::node::client::reply_queue::BacklogLimit;
 use crate::node::ext::sentinel::connection::push_events;
@@ -29,12 +28,6 @@ fn a_message_lies_between_the_confirmations_even_if_an_earlier_reply_is_pending(
     );
 }
 
-fn at_version_6() -> Driver {
-    let driver = driver();
-    driver.connection.settings.raise_version(ClusterVersion::V6);
-    driver
-}
-
 /// A message of the entry at `index`, for the subscription of the change with this number.
 fn push(driver: &mut Driver, number: u64, index: u64) -> bool {
     let message = Reply::List(vec![Reply::Value(format!("m{index}").into())]);
@@ -48,7 +41,7 @@ fn confirm(driver: &mut Driver, number: u64) -> bool {
 
 #[test]
 fn confirmations_and_messages_are_sent_in_log_order() {
-    let mut driver = at_version_6();
+    let mut driver = driver();
     driver.receive("INCR a\nSUBSCRIBE c\nUNSUBSCRIBE\n");
     assert_eq!(driver.slots(), [0, 1, 2]);
     driver.connection.accept_answer(Slot(1), Answer::Done(Reply::Ok));
@@ -66,7 +59,7 @@ fn confirmations_and_messages_are_sent_in_log_order() {
 #[test]
 fn a_subscription_gets_the_messages_after_its_read_index_once_it_is_confirmed() {
     for is_confirmed_first in [true, false] {
-        let mut driver = at_version_6();
+        let mut driver = driver();
         driver.receive("SUBSCRIBE c\n");
         assert!(push(&mut driver, 1, 5) && push(&mut driver, 1, 7));
         assert!(!is_confirmed_first || confirm(&mut driver, 1));
@@ -84,7 +77,7 @@ fn a_message_stays_behind_collected_ones_but_ahead_of_the_end_of_its_subscriptio
         ("UNSUBSCRIBE a\nSUBSCRIBE b\n", "+m8 *3 +unsubscribe +a :0 *3 +subscribe +b :1 *1 +m7 "),
     ];
     for (requests, expected) in table {
-        let mut driver = at_version_6();
+        let mut driver = driver();
         driver.receive("SUBSCRIBE a\n");
         driver.answer(0, 1);
         confirm(&mut driver, 1);
@@ -100,7 +93,7 @@ fn a_message_stays_behind_collected_ones_but_ahead_of_the_end_of_its_subscriptio
 
 #[test]
 fn the_end_of_another_subscription_does_not_reorder_messages() {
-    let mut driver = at_version_6();
+    let mut driver = driver();
     driver.receive("SUBSCRIBE a c\nUNSUBSCRIBE c\nSUBSCRIBE b\n");
     [0, 3].into_iter().for_each(|slot| driver.answer(slot, 6));
     assert!(confirm(&mut driver, 1) && push(&mut driver, 3, 7));
@@ -112,7 +105,7 @@ fn the_end_of_another_subscription_does_not_reorder_messages() {
 
 #[test]
 fn a_subscription_with_an_unknown_outcome_closes_the_connection() {
-    let mut driver = at_version_6();
+    let mut driver = driver();
     driver.receive("SUBSCRIBE c\n");
     driver.answer(0, 1);
     assert!(push(&mut driver, 1, 2));
@@ -125,7 +118,7 @@ fn a_subscription_with_an_unknown_outcome_closes_the_connection() {
 
 #[test]
 fn a_pattern_for_sentinel_is_confirmed_even_if_the_cluster_cannot_record_it() {
-    let mut driver = at_version_6();
+    let mut driver = driver();
     driver.receive("PSUBSCRIBE *\n");
     (0..2).for_each(|slot| driver.connection.accept_answer(Slot(slot), Answer::Unknown));
     assert!(publish(&mut driver, "m") && driver.connection.ext.pubsub.is_provisional);
@@ -135,7 +128,7 @@ fn a_pattern_for_sentinel_is_confirmed_even_if_the_cluster_cannot_record_it() {
 
 #[test]
 fn only_a_subscriber_that_does_not_read_is_too_slow() {
-    let mut driver = at_version_6();
+    let mut driver = driver();
     driver.receive("SUBSCRIBE c\n");
     driver.answer(0, 1);
     confirm(&mut driver, 1);
@@ -156,7 +149,7 @@ fn subscribing_before(requests: &[&str]) -> Driver {
         format!("*{}\r\n{}", request.split(' ').count(), words.collect::<String>())
     };
     let input: String = ["HELLO 3", "SUBSCRIBE c"].iter().chain(requests).map(encode).collect();
-    let mut driver = at_version_6();
+    let mut driver = driver();
     driver.receive(&input);
     assert_eq!(driver.slots()[..2], [1, 2]);
     driver.answer(1, 1);

@@ -34,7 +34,6 @@ pub enum Failure {
     NoAnswer,
     /// It has closed the connection without a word.
     Closed,
-    TooOld,
     Crashed,
     Starting,
     /// It cannot get its own mutex, and has no earlier state to report.
@@ -133,7 +132,6 @@ impl Failure {
             Failure::NoConnection => "the connection has timed out",
             Failure::NoAnswer => "the request has timed out",
             Failure::Closed => "it has closed the connection",
-            Failure::TooOld => "its version is too old for the dashboard",
             Failure::Other(problem) => problem,
         };
         (Condition::Unreachable, problem)

@@ -35,8 +35,7 @@ pub struct Report {
     pub tick_ms: u64,
     /// A [`ServerState`](crate::dashboard::ServerState).
     pub state: Value,
-    /// For a browser: the keys that it has selected. An older peer sends its first keys here, in a
-    /// form that cannot be compared with this server's.
+    /// For a browser: the keys that it has selected.
     #[serde(skip_deserializing)]
     pub store: Option<StoreView>,
     /// For a peer: the keys that its viewers have selected.
@@ -45,16 +44,13 @@ pub struct Report {
     pub is_teaching: bool,
     pub faults: FaultState,
     pub why: Vec<String>,
-    #[serde(default)]
     pub problems: Vec<Problem>,
     pub events: VecDeque<ReportedEvent>,
     pub messages: VecDeque<ReportedMessage>,
     pub messages_skipped: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub samples: Option<VecDeque<Sample>>,
-    #[serde(default)]
     pub timings: Vec<Timing>,
-    #[serde(default)]
     pub pools: Vec<PoolReport>,
     /// Where the reader is after this report.
     pub position: Position,

@@ -16,7 +16,6 @@ use crate::protocol::FaultAction;
 use crate::raft::types::ServerId;
 use crate::transport::dial::DialError;
 use crate::transport::handshake::{ClusterFault, HandshakeError};
-use crate::transport::secure::is_closed;
 
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -40,16 +39,12 @@ pub(super) fn forward(
 ) -> Result<String, String> {
     let (fault, is_crash) = (faults::encode(action), matches!(action, FaultAction::Crash { .. }));
     let timeout = if is_crash { CRASH_TIMEOUT } else { FORWARD_TIMEOUT };
-    let is_new = matches!(fault, ClusterFault::Action(_));
-    let too_old = || io::Error::other("its version is too old for this fault");
     let reply = match request_past_crash(node, member, &fault, timeout) {
-        Ok(Some(reply)) => Ok(reply),
-        Ok(None) => Err(too_old()),
+        Ok(reply) => Ok(reply),
         Err(DialError::Resolve { source, .. } | DialError::Connect { source, .. }) => Err(source),
         Err(DialError::Hello { source: HandshakeError::RefusedByPeer(reason), .. }) => {
             Err(io::Error::other(reason))
         }
-        Err(DialError::Hello { source, .. }) if is_new && is_closed(&source) => Err(too_old()),
         Err(DialError::Hello { source, .. }) => Err(io::Error::other(source)),
     };
     // Waits for one more answer, so that the client finds the server down, or up again.
@@ -76,17 +71,16 @@ pub fn recall(node: &Node, peer: ServerId) {
 /// `None` unless the peer has accepted the request.
 pub(super) fn request(node: &Node, member: &Member, fault: &ClusterFault) -> Option<String> {
     let dialler = node.peers.dialler(ServerId(member.id), FORWARD_TIMEOUT);
-    dialler.request_fault(&member.peer, fault).ok()?
+    dialler.request_fault(&member.peer, fault).ok()
 }
 
-/// Repeats a request while the peer is between its old and its new program. `None` if the peer has
-/// closed the connection, as one does that is too old for the request.
+/// Repeats a request while the peer is between its old and its new program.
 fn request_past_crash(
     node: &Node,
     member: &Member,
     fault: &ClusterFault,
     timeout: Duration,
-) -> Result<Option<String>, DialError> {
+) -> Result<String, DialError> {
     let peer = ServerId(member.id);
     loop {
         let result = node.peers.dialler(peer, timeout).request_fault(&member.peer, fault);
@@ -94,7 +88,7 @@ fn request_past_crash(
             Err(DialError::Hello { source: HandshakeError::RefusedByPeer(reason), .. }) => {
                 !reason.ends_with(CRASHING)
             }
-            result => matches!(result, Ok(Some(_))),
+            result => result.is_ok(),
         };
         if is_answered || !node.faults.may_be_crashing(peer) {
             return result;

@@ -1,7 +1,6 @@
 //! `/api/command` and `/api/explain`: commands from the dashboard's console.
 //!
-//! `/api/command/3` executes in database 3. The number is in the path, because an older server
-//! would ignore it in the body, and execute the command in database 0.
+//! `/api/command/3` executes in database 3.
 
 use std::io::Read;
 use std::sync::Arc;

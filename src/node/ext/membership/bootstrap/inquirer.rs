@@ -107,9 +107,6 @@ fn decode(result: Result<(SocketAddr, Vec<u8>), DialError>) -> Result<InquiryRep
         Err(error) if is_refusal(&error) => {
             Ok(InquiryReply { answer: Answer::Refused(error.to_string()), records: Vec::new() })
         }
-        Err(error @ DialError::Hello { source: HandshakeError::Io(_), .. }) => {
-            Err(format!("{error}; it may be too old for --bootstrap and --join"))
-        }
         Err(error) => Err(error.to_string()),
     }
 }

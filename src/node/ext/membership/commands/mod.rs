@@ -58,7 +58,7 @@ pub fn add(node: &Node, id: ServerId) -> Reply {
             crate::config::naming::place(id.0)
         ));
     }
-    if let Some(required) = node.server.read(|it| it.is_too_old(id).then(|| it.required_version()))
+    if let Some(required) = node.server.read(|it| it.is_too_old(id).then(|| it.version_for_peers()))
     {
         return Reply::err(format!(
             "server {} is too old for cluster version {required}: upgrade and start it first",

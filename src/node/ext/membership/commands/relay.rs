@@ -8,14 +8,12 @@ use std::time::Duration;
 
 use super::members;
 use crate::config::limits::INQUIRY_ROUND_MS_MAX;
-use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::node::context::Node;
 use crate::node::ext::membership::commands;
 use crate::node::peers::inquiries::Relayed;
 use crate::protocol::{MemberOutcome as Outcome, MemberRequest, WAITING};
 use crate::raft::types::ServerId;
-use crate::server::{AdmissionError, Server};
 use crate::transport::dial::{self, DialError};
 use crate::transport::frame::to_bytes;
 use crate::transport::handshake::inquiry::{Request, Topic};
@@ -50,13 +48,6 @@ fn ask_leader(node: &Node, request: &MemberRequest) -> Result<Outcome, Reply> {
     let Some(leader) = leader.and_then(|leader| node.peers.member(leader)) else {
         return Ok(Outcome::NotLeader);
     };
-    // An older leader could not decode these.
-    let version = node.server.read(Server::required_version);
-    if matches!(request, MemberRequest::AdmitReadReplica { .. } | MemberRequest::Promote { .. })
-        && version < since::READ_REPLICAS
-    {
-        return Ok(Outcome::Refused(AdmissionError::NoReadReplicas(version).to_string()));
-    }
     let inquiry = Relayed::inquiry(&node.config, &leader, Topic::Relay, request);
     let timeout = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
     let problem = match dial::inquire(&leader.peer, None, &inquiry, node.peers.security(), timeout)

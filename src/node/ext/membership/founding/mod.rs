@@ -16,8 +16,8 @@ use parking_lot::Mutex;
 use rule::{Conflict, Founder, Stage, suspends};
 
 use crate::config::limits::FOUNDING_DELAY_MS;
-use crate::kv::cluster::Control;
-use crate::kv::request::encoding;
+use crate::kv::request::encoding::{self, EntryBody};
+use crate::kv::users::UserChange;
 use crate::node::shared_server::SharedServer;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;
@@ -155,7 +155,7 @@ impl Founding {
         let stage = self.server.read(|server| {
             if has_joined || progress.has_used_peer || self.log_state(server) == LogState::Used {
                 Stage::Used
-            } else if progress.unseen.is_empty() || has_raised_version(server) {
+            } else if progress.unseen.is_empty() {
                 Stage::Complete
             } else {
                 Stage::Incomplete
@@ -166,11 +166,6 @@ impl Founding {
     }
 
     fn log_state(&self, server: &Server) -> LogState {
-        let is_use = |payload: &Payload| match payload {
-            Payload::Noop => false,
-            Payload::Membership(_) => true,
-            Payload::Command(command) => encoding::decode_control(&command.0).is_none(),
-        };
         let (log, initial_index) =
             (server.raft().log(), self.facts.restored_at.unwrap_or(Index::ZERO));
         if log.last_index() == initial_index {
@@ -183,13 +178,18 @@ impl Founding {
     }
 }
 
-/// A leader raises the cluster version only while all members are connected to it. A version that
-/// came with a backup proves nothing about these members, so only the log counts.
-fn has_raised_version(server: &Server) -> bool {
-    has_entry(server, |payload| {
-        let Payload::Command(command) = payload else { return false };
-        matches!(encoding::decode_control(&command.0), Some(Control::RaiseVersion(_)))
-    })
+/// A leader appends its control entries, the first password and the servers' secret without any
+/// client. It demands the secret only once every voter has stored it, so all have then agreed.
+fn is_use(payload: &Payload) -> bool {
+    match payload {
+        Payload::Noop => false,
+        Payload::Membership(_) => true,
+        Payload::Command(command) if encoding::is_user_change(&command.0) => !matches!(
+            encoding::decode(&command.0),
+            Ok(EntryBody::UserChange(_, UserChange::FirstPassword(_) | UserChange::PeerSecret(_)))
+        ),
+        Payload::Command(command) => encoding::decode_control(&command.0).is_none(),
+    }
 }
 
 fn has_entry(server: &Server, matches: impl Fn(&Payload) -> bool) -> bool {

@@ -42,9 +42,9 @@ pub(super) struct Founder<'a> {
 /// A peer that cannot be in one cluster with this server.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Conflict<'a> {
-    /// Found in a handshake. A peer that is too old to send its standing may well have a log.
+    /// Found in a handshake. A peer that has sent no standing may well have a log.
     New { standing: Option<&'a Standing>, used_to_agree: bool },
-    /// It has suspended this server. Its voters are unknown if it is too old to report them.
+    /// It has suspended this server. Its voters are unknown if it has not reported them.
     Recorded { voters: &'a BTreeSet<ServerId> },
 }
 

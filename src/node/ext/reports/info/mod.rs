@@ -12,6 +12,7 @@ pub use self::resources::{memory_stats, used_and_peak_bytes};
 pub use self::statistics::{latency_histograms, reset as reset_statistics};
 use crate::config::limits::TICK_MS;
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::ClusterVersion;
 use crate::node::commands::saving::last_save_unix_s;
 use crate::node::commands::status::status;
 use crate::node::context::Node;
@@ -175,7 +176,10 @@ fn server_section(node: &Node, mode: &str, listen: &str) -> Vec<String> {
     });
     let version = node.server.read(|server| server.cluster().version());
     vec![
-        format!("redis_version:{}", version.redis_version().text),
+        format!(
+            "redis_version:{}",
+            version.max(ClusterVersion::OLDEST_SERVED).redis_version().text
+        ),
         "redis_git_sha1:00000000".to_owned(), // what Redis shows if it does not know
         "redis_git_dirty:0".to_owned(),
         format!("redis_mode:{mode}"),

@@ -102,7 +102,6 @@ fn reset_if_requested(node: &Node) {
 fn submit(node: &Node, change: &UserChange) -> Reply {
     loop {
         if node.has_leader()
-            && node.server.read(|server| server.check_users_supported().is_ok())
             && let Answer::Done(outcome) = users::submit(node, change, 0)
         {
             return outcome;

@@ -44,7 +44,6 @@ use std::sync::Arc;
 use super::timeline::{Due, Timeline};
 use crate::config::limits::ONCE_REPLIES_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply, Unknown};
 use crate::kv::request::{Action, Proposal, RequestId, Statement, Watch};
@@ -61,7 +60,6 @@ type Versions = Vec<(u64, Option<Record>)>;
 #[derive(Clone, Debug, Default)]
 pub struct ReferenceModel {
     timeline: Timeline,
-    version: ClusterVersion,
     databases: BTreeMap<Database, BTreeMap<Bytes, Versions>>,
     /// The index of each database's last SWAPDB.
     swapped_at: BTreeMap<Database, u64>,
@@ -124,11 +122,6 @@ impl ReferenceModel {
         self.pop_id = None;
         self.discard_expired();
         self.expire_fields();
-    }
-
-    /// Makes the last entry one that raises the cluster version.
-    pub(in crate::sim::check::history) fn raise_version(&mut self, version: ClusterVersion) {
-        self.version = self.version.max(version);
     }
 
     /// What the last entry has published.

@@ -7,7 +7,6 @@ use super::calls::{Typed, number};
 use super::choice::values_in;
 use super::{ReferenceModel, count};
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::since;
 use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Annotations, RequestId};
@@ -61,7 +60,6 @@ impl ReferenceModel {
         let undo = match pop {
             "LPOP" => ("LPUSH", arguments),
             "RPOP" => ("RPUSH", arguments),
-            "SPOP" if self.version < since::HELD_SET_POPS => return Ok(popped),
             "SPOP" => ("SADD", arguments),
             _ => ("ZADD", [vec!["NX".into()], arguments].concat()),
         };
@@ -102,9 +100,6 @@ impl ReferenceModel {
         key: &Bytes,
         is_removed: impl Fn(&str, &Bytes) -> bool,
     ) {
-        if self.version < since::DISCARDED_POPS {
-            return;
-        }
         let mut elements: BTreeMap<PopId, usize> = BTreeMap::new();
         for pop in self.held.iter().filter(|it| it.database == self.selected) {
             *elements.entry(pop.id).or_default() += pop.element_count();
@@ -156,15 +151,13 @@ impl ReferenceModel {
 
     /// A key that expires takes its held elements with it.
     pub(super) fn discard_expired(&mut self) {
-        if self.version >= since::DISCARDED_POPS {
-            let mut held = std::mem::take(&mut self.held);
-            held.retain(|pop| {
-                let view = self.view(pop.database, self.index());
-                let was_left = view.versions(&pop.key).last().is_some_and(|it| it.1.is_some());
-                !was_left || view.get(&pop.key).is_some()
-            });
-            self.held = held;
-        }
+        let mut held = std::mem::take(&mut self.held);
+        held.retain(|pop| {
+            let view = self.view(pop.database, self.index());
+            let was_left = view.versions(&pop.key).last().is_some_and(|it| it.1.is_some());
+            !was_left || view.get(&pop.key).is_some()
+        });
+        self.held = held;
     }
 
     fn confirm(&mut self, ids: &[PopId]) {
