@@ -104,9 +104,12 @@ fn a_server_restarted_alone_refuses_an_old_password(cluster: &Cluster) {
     (1..=3).for_each(|id| cluster.kill(id));
     cluster.serve(1);
     wait_for("the port is open", TIMEOUT, || std::net::TcpStream::connect(cluster.address(1)).ok());
-    assert!(auth(cluster, 1, PASSWORD).starts_with("-WRONGPASS"));
+    // A server that is still starting knows only the configured password, and executes nothing. Any
+    // other login waits for the end of the start.
     let mut operator = cluster.connect_as(1, "default", "rotated");
     assert!(operator.request("WHY").concat().contains("no leader"));
+    let reply = auth(cluster, 1, PASSWORD);
+    assert!(reply.starts_with("-WRONGPASS"), "{reply}");
 }
 
 #[test]
