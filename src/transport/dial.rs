@@ -105,9 +105,15 @@ impl Dialler<'_> {
             let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
             handshake::initiate(channel, self.ours, self.peer, history, deadline)
         };
+        // An empty server must learn that a member with data exists, or it could found a second
+        // cluster. Its reply is not read, because it has proved nothing.
+        let announce = |channel: Channel<'_>| {
+            let deadline = Instant::now() + handshake::HANDSHAKE_TIMEOUT;
+            drop(handshake::send_hello(channel, self.ours, self.peer, history, deadline));
+        };
         try_addresses(name, last_address, |address| {
             let (peer, stream, session) =
-                open(address, self.peer, self.security, self.timeout, greet)?;
+                open(address, self.peer, self.security, self.timeout, greet, announce)?;
             Ok((Dialled { stream, peer }, session))
         })
     }
@@ -125,7 +131,7 @@ impl Dialler<'_> {
                 let deadline = Instant::now() + self.timeout;
                 handshake::fault::request(channel, self.ours, self.peer, fault, deadline)
             };
-            Ok(open(address, self.peer, &security, self.timeout, request)?.0)
+            Ok(open(address, self.peer, &security, self.timeout, request, |_| ())?.0)
         })
     }
 }
@@ -172,7 +178,7 @@ impl Inquirer {
         }
         let (peer, security) = (ServerId(request.receiver), security.with_timeout(timeout));
         try_addresses(name, last_address, |address| {
-            let (answer, stream, session) = open(address, peer, &security, timeout, ask)?;
+            let (answer, stream, session) = open(address, peer, &security, timeout, ask, |_| ())?;
             self.kept = session.map(|session| (address, stream, session));
             Ok((address, answer))
         })
@@ -180,13 +186,14 @@ impl Inquirer {
 }
 
 /// Connects, and runs the first `exchange`. Without TLS, a proof precedes it if this server or the
-/// peer demands one.
+/// peer demands one. A peer that has nothing to prove with gets `announce` instead.
 fn open<T>(
     address: SocketAddr,
     peer: ServerId,
     security: &PeerSecurity,
     timeout: Duration,
     exchange: impl Fn(Channel<'_>) -> Result<T, HandshakeError>,
+    announce: impl Fn(Channel<'_>),
 ) -> Result<(T, TcpStream, Option<TlsSession>), DialError> {
     let mut needs_proof = security.keys.are_required();
     loop {
@@ -201,6 +208,9 @@ fn open<T>(
             ),
             false => Ok(()),
         };
+        if matches!(proved, Err(HandshakeError::NoSecretYet)) {
+            announce(channel);
+        }
         match proved.and_then(|()| exchange(channel)) {
             Ok(result) => return Ok((result, stream, session)),
             Err(source) if proof::is_demanded(&source) && !needs_proof => needs_proof = true,

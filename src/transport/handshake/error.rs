@@ -102,8 +102,9 @@ pub enum Refusal {
     /// The peer has failed the proof.
     #[error(
         "the cluster has a password, and one of the two servers does not know it, or is of another \
-         cluster. A server that has no data, or has missed the upgrade to cluster version 9, needs \
-         the current password in [auth] password_file, and then a restart"
+         cluster. A server that has no data needs the current password of a user who may run \
+         BACKUP in [auth] password_file, and then a restart. If the user default has lost that \
+         right, as by -@dangerous, give it back with `ACL SETUSER default +backup`"
     )]
     Secret,
     /// The peer's report contradicts the `PeerHistory`; the text says how.
@@ -132,6 +133,9 @@ pub enum HandshakeError {
     /// The dialler has been told to try again with a proof.
     #[error("the peer has not proved the cluster's secret")]
     NeedsProof,
+    /// The acceptor has no data, and has not got the cluster's secret from a member yet.
+    #[error("the peer has no data, and has not been given the cluster's secret yet")]
+    NoSecretYet,
     /// The peer refused this server. Its reason is escaped so that it cannot forge a log line.
     #[error("refused by the peer: {0}")]
     RefusedByPeer(String),

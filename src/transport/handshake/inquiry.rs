@@ -177,6 +177,7 @@ pub(in crate::transport) fn refuse_hello(
 /// Whether a hello was refused only because the peer has not founded or joined the cluster yet.
 pub(crate) fn is_empty_refusal(error: &HandshakeError) -> bool {
     matches!(error, HandshakeError::RefusedByPeer(reason) if reason == EMPTY_REFUSAL)
+        || matches!(error, HandshakeError::NoSecretYet)
 }
 
 fn check(request: &Request, ours: &Party) -> Result<(), Refusal> {

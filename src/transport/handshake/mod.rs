@@ -59,9 +59,7 @@ pub fn initiate(
     history: &dyn PeerHistory,
     deadline: Instant,
 ) -> Result<Identity, HandshakeError> {
-    assert!(ours.cluster_id.len() <= CLUSTER_NAME_BYTES_MAX, "the configuration bounds its length");
-    let body = message::encode_hello(ours, receiver, history);
-    wire::send(channel, &Packet { version: PEER_PROTOCOL_VERSION, kind: HELLO, body }, deadline)?;
+    send_hello(channel, ours, receiver, history, deadline)?;
     let reply = wire::receive(channel, deadline)?;
     // A later release knows best how to upgrade to it, so its own refusal is reported.
     if reply.kind == REFUSAL && reply.version >= PEER_PROTOCOL_VERSION {
@@ -95,6 +93,18 @@ pub fn initiate(
     }
     checked.map_err(HandshakeError::Refused)?;
     Ok(peer.identity)
+}
+
+pub(super) fn send_hello(
+    channel: Channel<'_>,
+    ours: &Identity,
+    receiver: ServerId,
+    history: &dyn PeerHistory,
+    deadline: Instant,
+) -> Result<(), HandshakeError> {
+    assert!(ours.cluster_id.len() <= CLUSTER_NAME_BYTES_MAX, "the configuration bounds its length");
+    let body = message::encode_hello(ours, receiver, history);
+    wire::send(channel, &Packet { version: PEER_PROTOCOL_VERSION, kind: HELLO, body }, deadline)
 }
 
 /// Answers the dialler's first packet, and returns all that the peer has reported. Only the

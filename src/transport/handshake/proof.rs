@@ -5,17 +5,24 @@
 //! hash that the others have stored for that password, and uses that as its key.
 //!
 //! ```text
-//! dialler ──▶ its challenge
-//!         ◀── the acceptor's challenge, and the acceptor's tags
-//!         ──▶ the dialler's tags, and then its hello, inquiry or fault
+//! dialler ──▶ its challenge, and whether it lacks the secret
+//!         ◀── the acceptor's challenge and tags, and whether it will send the secret
+//!         ──▶ the dialler's tags
+//!         ◀── the secret, if the dialler lacks it and has proved a password
+//!         ──▶ the hello, inquiry or fault
 //! ```
 //!
 //! A tag is an HMAC of both challenges, the sender's role and the acceptor's place. So it cannot be
-//! replayed, reflected, or fetched from another server. A server that has the secret never sends a
-//! tag of a password, with which a stranger could guess that password offline.
+//! replayed, reflected, or fetched from another server.
+//!
+//! With a tag of a password, a stranger could guess that password offline. So a server sends one
+//! only while it lacks the secret, and only to an address that it has dialled. As an acceptor, it
+//! signs with the secret that it has been sent. The log, which it is about to get over the same
+//! network, has that secret too.
 //!
 //! The proof covers only the start of a connection. Only TLS protects the traffic itself.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -66,8 +73,17 @@ pub struct PeerKeys {
     place: u32,
     cluster: RwLock<Option<Arc<ClusterKeys>>>,
     hasher: Option<Hasher>,
-    /// The latest results of `hasher`. The lock lets strangers occupy only one core with it.
+    /// The latest results of `hasher`.
     hashes: Mutex<Vec<(Salt, Key)>>,
+    /// Until `cluster` is set: by place, what this server has learned when it last dialled there.
+    learned: Mutex<BTreeMap<u32, Learned>>,
+}
+
+enum Learned {
+    Secret(Key),
+    /// A server of release 0.2.0 sends no secret. If no other does, these hashes of the password
+    /// are all that this server can prove to the leader that dials it.
+    Passwords(Vec<Key>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -101,12 +117,31 @@ impl PeerKeys {
         challenge
     }
 
-    fn tags(&self, text: &[u8], theirs: &Challenge) -> Vec<Tag> {
-        let secret = self.cluster.read().as_ref().map(|it| it.secret);
-        let hashes = || theirs.salts.iter().take(SALTS_MAX).filter_map(|it| self.hash(*it));
-        let keys = secret.map_or_else(|| hashes().collect(), |secret| vec![secret]);
-        let sign = |key: &Key| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text);
-        keys.iter().map(|key| sign(key).as_ref().try_into().expect("it has 32 bytes")).collect()
+    fn secret(&self) -> Option<Key> {
+        self.cluster.read().as_ref().map(|it| it.secret)
+    }
+
+    fn dialler_keys(&self, theirs: &Challenge) -> Vec<Key> {
+        match self.secret() {
+            Some(secret) => vec![secret],
+            None => theirs.salts.iter().take(SALTS_MAX).filter_map(|it| self.hash(*it)).collect(),
+        }
+    }
+
+    fn acceptor_keys(&self) -> Vec<Key> {
+        if let Some(secret) = self.secret() {
+            return vec![secret];
+        }
+        let mut secrets = BTreeSet::new();
+        let mut passwords = BTreeSet::new();
+        for learned in self.learned.lock().values() {
+            match learned {
+                Learned::Secret(secret) => secrets.extend([*secret]),
+                Learned::Passwords(hashes) => passwords.extend(hashes.iter().copied()),
+            }
+        }
+        let keys = if secrets.is_empty() { passwords } else { secrets };
+        keys.into_iter().take(SALTS_MAX).collect()
     }
 
     fn hash(&self, salt: Salt) -> Option<Key> {
@@ -120,15 +155,24 @@ impl PeerKeys {
         Some(key)
     }
 
-    fn accepts(&self, text: &[u8], tags: &[Tag]) -> bool {
-        let Some(cluster) = self.cluster.read().clone().filter(|it| it.is_required) else {
-            return true;
-        };
-        cluster.passwords.iter().map(|(_, key)| key).chain([&cluster.secret]).any(|key| {
+    /// The keys that a peer must prove one of, if any.
+    fn required(&self) -> Option<Arc<ClusterKeys>> {
+        self.cluster.read().clone().filter(|it| it.is_required)
+    }
+}
+
+impl ClusterKeys {
+    fn accept(&self, text: &[u8], tags: &[Tag]) -> bool {
+        self.passwords.iter().map(|(_, key)| key).chain([&self.secret]).any(|key| {
             let key = hmac::Key::new(hmac::HMAC_SHA256, key);
             tags.iter().any(|tag| hmac::verify(&key, text, tag).is_ok())
         })
     }
+}
+
+fn sign(text: &[u8], keys: &[Key]) -> Vec<Tag> {
+    let sign = |key: &Key| hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text);
+    keys.iter().map(|key| sign(key).as_ref().try_into().expect("it has 32 bytes")).collect()
 }
 
 /// What the dialler and the acceptor sign.
@@ -144,13 +188,30 @@ pub(in crate::transport) fn initiate(
     deadline: Instant,
 ) -> Result<(), HandshakeError> {
     let ours = keys.challenge();
-    send(channel, &ours, deadline)?;
-    let (theirs, tags): (Challenge, Vec<Tag>) = decode(&wire::receive(channel, deadline)?)?;
+    let lacks_secret = keys.secret().is_none();
+    send(channel, &(&ours, lacks_secret), deadline)?;
+    let reply = wire::receive(channel, deadline)?;
+    let (theirs, tags): (Challenge, Vec<Tag>) = decode(&reply)?;
+    let sends_secret = decode::<(Challenge, Vec<Tag>, bool)>(&reply).ok().map(|(.., it)| it);
     let [dialler, acceptor] = texts(&ours, &theirs, place);
-    if !keys.accepts(&acceptor, &tags) {
-        return Err(refuse(channel, Refusal::Secret, deadline));
+    if let Some(required) = keys.required() {
+        if tags.is_empty() {
+            send(channel, &tags, deadline)?;
+            return Err(HandshakeError::NoSecretYet);
+        }
+        if !required.accept(&acceptor, &tags) {
+            return Err(refuse(channel, Refusal::Secret, deadline));
+        }
     }
-    send(channel, &keys.tags(&dialler, &theirs), deadline)
+    let signing_keys = keys.dialler_keys(&theirs);
+    send(channel, &sign(&dialler, &signing_keys), deadline)?;
+    let learned = match sends_secret {
+        Some(true) => Learned::Secret(decode(&wire::receive(channel, deadline)?)?),
+        None if lacks_secret => Learned::Passwords(signing_keys),
+        _ => return Ok(()),
+    };
+    keys.learned.lock().insert(place, learned);
+    Ok(())
 }
 
 /// Runs the acceptor's side, if `first` begins a proof. Returns the packet that follows the proof.
@@ -167,12 +228,22 @@ pub(in crate::transport) fn answer(
         super::send_refusal(channel, NEEDS_PROOF, deadline);
         return Err(HandshakeError::NeedsProof);
     }
-    let (theirs, ours): (Challenge, _) = (decode(&first)?, keys.challenge());
+    let theirs: Challenge = decode(&first)?;
+    let lacks_secret = decode::<(Challenge, bool)>(&first).is_ok_and(|(_, it)| it);
+    let ours = keys.challenge();
+    let required = keys.required();
     let [dialler, acceptor] = texts(&theirs, &ours, keys.place);
-    send(channel, &(&ours, keys.tags(&acceptor, &theirs)), deadline)?;
-    if !keys.accepts(&dialler, &decode::<Vec<Tag>>(&wire::receive(channel, deadline)?)?) {
-        thread::sleep(FAILURE_DELAY);
-        return Err(refuse(channel, Refusal::Secret, deadline));
+    let tags = sign(&acceptor, &keys.acceptor_keys());
+    send(channel, &(&ours, tags, lacks_secret && required.is_some()), deadline)?;
+    let tags: Vec<Tag> = decode(&wire::receive(channel, deadline)?)?;
+    if let Some(required) = required {
+        if !required.accept(&dialler, &tags) {
+            thread::sleep(FAILURE_DELAY);
+            return Err(refuse(channel, Refusal::Secret, deadline));
+        }
+        if lacks_secret {
+            send(channel, &required.secret, deadline)?;
+        }
     }
     wire::receive(channel, deadline)
 }
@@ -230,8 +301,9 @@ mod tests {
         thread::scope(|scope| {
             scope.spawn(|| {
                 let channel = Channel::plain(&socket);
-                initiate(channel, dialler, place, deadline)
-                    .and_then(|()| send(channel, &(), deadline))
+                let proved = initiate(channel, dialler, place, deadline);
+                drop(proved.and_then(|()| send(channel, &(), deadline)));
+                drop(socket.shutdown(std::net::Shutdown::Write));
             });
             let channel = Channel::plain(&accepted);
             let first = wire::receive(channel, deadline).expect("the challenge");
@@ -249,8 +321,8 @@ mod tests {
             (with_password(8), false),
             (PeerKeys::new(2, None), false),
         ] {
-            assert_eq!(connects(&own, &other, 2), is_accepted);
             assert_eq!(connects(&other, &own, 2), is_accepted);
+            assert_eq!(connects(&own, &other, 2), is_accepted);
         }
     }
 
@@ -263,7 +335,26 @@ mod tests {
     #[test]
     fn a_member_signs_nothing_with_a_password() {
         let theirs = Challenge { nonce: [0; 16], salts: vec![SALT] };
-        let tags = member(1, 0).tags(b"text", &theirs);
-        assert!(member(1, 7).accepts(b"text", &tags) && !member(2, 0).accepts(b"text", &tags));
+        assert_eq!(member(1, 7).dialler_keys(&theirs), [[1; 32]]);
+        assert_eq!(member(1, 7).acceptor_keys(), [[1; 32]]);
+    }
+
+    #[test]
+    fn a_server_without_data_signs_with_its_password_only_when_it_dials() {
+        let empty = with_password(7);
+        assert!(empty.acceptor_keys().is_empty());
+        assert!(!connects(&member(1, 7), &empty, 2));
+        assert!(connects(&empty, &member(1, 7), 2));
+        assert_eq!(empty.acceptor_keys(), [[1; 32]]);
+    }
+
+    #[test]
+    fn the_secret_is_sent_only_for_a_right_password() {
+        let (wrong, open) = (with_password(8), member(1, 7));
+        assert!(!connects(&wrong, &open, 2));
+        let passwords = LazyLock::new(Box::new(Vec::new) as _);
+        open.set(Some(ClusterKeys { secret: [1; 32], passwords, is_required: false }));
+        assert!(connects(&wrong, &open, 2));
+        assert!(wrong.acceptor_keys().is_empty());
     }
 }

@@ -54,3 +54,23 @@ fn an_empty_server_takes_a_place_only_with_the_current_password() {
     bootstrap();
     wait_until_caught_up(&cluster, 3);
 }
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn an_empty_server_names_the_right_that_its_password_lacks() {
+    let cluster = with_changed_password(3);
+    assert_eq!(cluster.client(1).retry("ACL SETUSER default -@dangerous +acl"), "+OK");
+    fs::remove_dir_all(cluster.data(3)).expect("a data directory");
+    fs::write(cluster.password_file(), "new\n").expect("the file is writable");
+    let mut command = cluster.command("serve", 3, &cluster.data(3));
+    command.arg("--bootstrap");
+    cluster.spawn(3, command);
+    let cure = "ACL SETUSER default +backup";
+    cluster.wait_for_log(3, cure);
+    assert_eq!(cluster.client(1).retry(cure), "+OK");
+    wait_for("the server has the keys", 3 * REPLY_TIMEOUT, || {
+        cluster.log_text(3).contains("joining as a learner").then_some(())
+    });
+    assert_eq!(cluster.client(1).retry("ACL SETUSER default +@all"), "+OK");
+    wait_until_caught_up(&cluster, 3);
+}
