@@ -8,8 +8,9 @@ use crate::lab::course::{self, CourseError, DEBUG, Exercise, Scope};
 use clap::Args;
 
 use super::exit::{FAILED, Failure, OK};
-use super::output::{self, Stdout, shell_word};
+use super::output::{self, Stdout};
 use super::scratch::ScratchArguments;
+use crate::config::shell_word;
 
 /// A random seed stays below this, so that it is easy to write down.
 const RANDOM_SEEDS: u64 = 1_000_000;

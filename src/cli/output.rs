@@ -1,7 +1,6 @@
 //! Printing without `println!`, which panics when the reader has closed the pipe.
 
 use std::io::{self, Write};
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::node::logging::logger;
@@ -77,17 +76,6 @@ pub fn warn(text: &str) {
 pub fn write_json(value: &impl Serialize, output: &mut impl Write) -> io::Result<()> {
     let text = serde_json::to_string(value).expect("the value serializes to JSON");
     writeln!(output, "{text}")
-}
-
-/// A path as it is typed into a shell.
-pub fn shell_word(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    let start = if text.starts_with('-') { "./" } else { "" };
-    if text.chars().all(|it| it.is_alphanumeric() || "/._-+:@%".contains(it)) {
-        format!("{start}{text}")
-    } else {
-        format!("'{start}{}'", text.replace('\'', r"'\''"))
-    }
 }
 
 /// The shortest text that parses as the same score of a sorted set.

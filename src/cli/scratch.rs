@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueEnum, value_parser};
 
 use super::exit::{FAILED, Failure, OK};
-use super::output::{self, Stdout, shell_word};
+use super::output::{self, Stdout};
+use crate::config::shell_word;
 use crate::lab::course::Scope;
 use crate::lab::course::scratch::{self, Grading, Language, Program, Stage};
 

@@ -31,6 +31,7 @@ mod places;
 pub(crate) mod redis_settings;
 mod sections;
 mod security;
+mod shell;
 pub(crate) mod small_file;
 mod suggest;
 pub(crate) mod text;
@@ -55,6 +56,7 @@ pub use sections::{
     LimitsSection, RaftSection, Reads, ServerSection, StorageSection, TeachingSection, Tuning,
 };
 pub use security::{Auth, Tls, TlsMode};
+pub use shell::shell_word;
 pub use units::{parse_bytes, parse_duration, parse_server_id};
 pub use user_environment::ADDED_VARIABLES;
 pub(crate) use user_environment::user_command;

@@ -1,7 +1,7 @@
 //! What the user is told once the cluster is up. The commands can be pasted into a shell.
 
 use super::{Cluster, files};
-use crate::cli::output::shell_word;
+use crate::config::shell_word;
 
 /// Whether the servers have accepted the password in the file, or the lack of one.
 #[derive(Clone, Copy, PartialEq, Eq)]

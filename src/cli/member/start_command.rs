@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use super::addresses;
-use crate::cli::output::shell_word;
 use crate::config::naming::port;
+use crate::config::shell_word;
 use crate::config::{ClusterConfig, ServerSection, is_standard_stream};
 use crate::kv::roster::Addresses;
 use crate::protocol::introspect::MemberReport;

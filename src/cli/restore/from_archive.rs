@@ -8,7 +8,7 @@ use std::slice;
 
 use crate::config::naming::configured_cluster;
 use crate::raft::types::{EntryId, Index};
-use crate::storage::archive::{AmbiguousTime, Catalog, History, Point, unusable};
+use crate::storage::archive::{AmbiguousTime, Catalog, History, Point, Reach, unusable};
 use crate::storage::state_file;
 
 use super::source::{self, Check, INDEX_OR_VERSION, Kind, Request, Source};
@@ -35,8 +35,11 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
         _ => choose(&catalog, request.until),
     };
     let (at, index) = chosen.map_err(|reason| refusal(&mut catalog, request, &reason))?;
+    check(&catalog.histories[at].cluster_id)?;
+    if request.until.is_none() {
+        check_is_furthest(&catalog, at, request)?;
+    }
     let history = &mut catalog.histories[at];
-    check(&history.cluster_id)?;
     let Some(mut source) = load_base(history, index) else {
         return Err(refusal(&mut catalog, request, "no intact backup is that old"));
     };
@@ -58,6 +61,30 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
     source.finish(Kind::Point, request.until)
 }
 
+/// Fails if the servers have found that another host's backups have more than the history `at`.
+fn check_is_furthest(catalog: &Catalog, at: usize, request: Request) -> Result<(), Failure> {
+    let History { cluster_id, end, .. } = &catalog.histories[at];
+    let cluster = configured_cluster(cluster_id);
+    let reason = match Reach::recorded(request.path, cluster) {
+        Ok(Some(other)) if other.is_beyond(cluster_id, *end) => format!(
+            "this directory ends at {end}, and {other}. Restore on the host of place {}, or copy \
+             its backups into this directory",
+            other.place
+        ),
+        Ok(_) => return Ok(()),
+        Err(error) => format!(
+            "another host may have more, but {} cannot be read: {error}",
+            Reach::record_path(request.path, cluster).display()
+        ),
+    };
+    let text = format!(
+        "cannot restore the latest state: {reason}; nothing was changed. To do without the later \
+         writes, run `{}`",
+        command(catalog, at, end.id.last, request)
+    );
+    Err(Failure::new(FALSE, text))
+}
+
 /// Clusters may share a directory. Returns `false`, and keeps all, if `cluster` is not among them.
 fn keep_own_cluster(catalog: &mut Catalog, cluster: &str) -> bool {
     let is_own = |history: &History| configured_cluster(&history.cluster_id) == cluster;
@@ -76,7 +103,7 @@ fn command(catalog: &Catalog, at: usize, last: EntryId, request: Request) -> Str
         && choose(catalog, Some(Point::Entry(last.index, Some(last.term)))).is_ok();
     let base = history.bases.iter().rfind(|base| base.position.index() <= last.index);
     let path = base.filter(|_| !is_clear).map_or(request.path, |base| base.path.as_path());
-    let (path, EntryId { index, term }) = (output::shell_word(path), last);
+    let (path, EntryId { index, term }) = (crate::config::shell_word(path), last);
     format!("raft-server restore {path} --until {index}@{term}{}", request.options)
 }
 

@@ -151,7 +151,7 @@ fn places(places: &[u32]) -> String {
 }
 
 /// Keeps a peer's text on one line.
-pub(super) fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     let escape = |it: char| if it.is_control() { it.escape_debug().to_string() } else { it.into() };
     text.chars().map(escape).collect()
 }

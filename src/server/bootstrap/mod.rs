@@ -63,7 +63,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use self::answer::Profile;
-pub(crate) use self::decision::{Decision, Wait};
+pub(crate) use self::decision::{Decision, Wait, escape};
 pub(crate) use self::former::Former;
 use self::majority::Leaderless;
 pub(crate) use self::message::{

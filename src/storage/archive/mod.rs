@@ -27,6 +27,7 @@
 //! | `place` | the listed files of one server, and which of them retention keeps |
 //! | `catalog` | sorts the listed files into histories |
 //! | `history` | finds a point in one history, and reads its entries in order |
+//! | `reach` | compares the directories of several hosts |
 //! | `verify` | finds the files of a history that cannot be used |
 //!
 //! `node/ext/backups` writes and removes the files, and `cli/restore` and `cli/journal` read them.
@@ -38,6 +39,7 @@ mod listing;
 pub(crate) mod names;
 pub(crate) mod place;
 mod position;
+mod reach;
 #[cfg(test)]
 mod tests;
 mod time_of_day;
@@ -47,5 +49,6 @@ pub(crate) use self::catalog::Catalog;
 pub(crate) use self::history::{History, Range};
 pub(crate) use self::listing::unusable;
 pub(crate) use self::position::{Point, Position};
+pub(crate) use self::reach::Reach;
 pub(crate) use self::time_of_day::{AmbiguousTime, index_at};
 pub(crate) use self::verify::contradicts;

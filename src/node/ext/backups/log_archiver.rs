@@ -52,6 +52,7 @@ pub struct LogArchiver {
     position: Position,
     /// The file that ends at `position`, unless the next file begins a chain.
     newest: Option<NewestFile>,
+    has_joined: bool,
 }
 
 struct NewestFile {
@@ -67,7 +68,13 @@ impl LogArchiver {
     pub fn new(setup: &Setup, backups: &Path, backup_writer: Notifier) -> LogArchiver {
         let directory = LogDirectory::new(backups, &setup.config.cluster, setup.config.id);
         let position = setup.server.update(skip_to_executed).expect("the log follows the snapshot");
-        LogArchiver { directory, backup_writer, position, newest: None }
+        LogArchiver {
+            directory,
+            backup_writer,
+            position,
+            newest: None,
+            has_joined: setup.has_joined,
+        }
     }
 
     /// No failure ends it.
@@ -216,6 +223,11 @@ impl LogArchiver {
     }
 
     fn note_gap(&self, node: &Node, archived: Position, resumed: Position) {
+        // A server that has joined with the leader's snapshot never had the earlier entries.
+        if self.has_joined && archived.index() == Index::ZERO {
+            log::info!("this server archives the log after index={}", resumed.index());
+            return;
+        }
         node.backups.archive.gaps.fetch_add(1, Relaxed);
         log::warn!(
             "the archive in {:?} has a gap: this server no longer has the entries from index={} to \

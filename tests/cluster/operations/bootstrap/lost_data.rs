@@ -23,15 +23,15 @@ fn lose_all_data(setting: &str) -> (Cluster, Vec<String>) {
     (1..=2).for_each(|place| bootstrap(&cluster, place));
     // No later history reaches the last of these, so its index selects this history.
     (0..20).for_each(|_| write_and_check(&cluster, 2, &mut keys));
-    wait_for_archive(&cluster, "key-19");
+    wait_for_archive_in(&cluster, "backups", "key-19");
     (1..=2).for_each(|place| wipe(&cluster, place));
     (1..=2).for_each(|place| bootstrap(&cluster, place));
     (cluster, keys)
 }
 
-fn wait_for_archive(cluster: &Cluster, key: &str) {
+fn wait_for_archive_in(cluster: &Cluster, directory: &str, key: &str) {
     wait_for("the write is archived", TIMEOUT, || {
-        let mut dump = tool(&["log", "dump", "backups"]);
+        let mut dump = tool(&["log", "dump", directory]);
         text(&finish(dump.current_dir(cluster.path()))).contains(key).then_some(())
     });
 }
@@ -66,7 +66,7 @@ fn without_the_setting_a_restore_beside_the_empty_cluster_is_an_error_on_both_si
     let (cluster, _) = lose_all_data("wait_for_restore = false");
     wait_for_voters(&cluster, &[1, 2]);
     assert_eq!(cluster.client(1).retry("SET later yes"), "+OK");
-    wait_for_archive(&cluster, "later");
+    wait_for_archive_in(&cluster, "backups", "later");
     cluster.kill(1);
     let refusal = run(&cluster, &restore(), 12);
     let offered = refusal.split('`').find_map(|it| it.strip_prefix("raft-server "));
@@ -79,4 +79,64 @@ fn without_the_setting_a_restore_beside_the_empty_cluster_is_an_error_on_both_si
             cluster.log_text(place).lines().any(is_reported).then_some(())
         });
     }
+}
+
+/// Three servers with a backup directory each. Only those of 2 and 3 have the key `late`.
+fn lose_all_data_while_the_first_is_behind() -> Cluster {
+    let cluster = Cluster::prepare(3);
+    cluster.set("backup", "directory = \"backups-{id}\"\narchive_interval_ms = 50");
+    (1..=3).for_each(|place| bootstrap(&cluster, place));
+    wait_for_voters(&cluster, &[1, 2, 3]);
+    assert_eq!(cluster.client(1).retry("SET early 1"), "+OK");
+    wait_for_archive_in(&cluster, "backups-1", "early");
+    wipe(&cluster, 1);
+    assert_eq!(cluster.client(2).retry("SET late 1"), "+OK");
+    for directory in ["backups-2", "backups-3"] {
+        wait_for_archive_in(&cluster, directory, "late");
+    }
+    (2..=3).for_each(|place| wipe(&cluster, place));
+    cluster
+}
+
+const RESTORE_FIRST: &str = "restore backups-1 --replace --alone --id 1 --data data-1";
+
+#[test]
+fn the_servers_name_the_host_with_most_and_no_other_restores_the_latest_state() {
+    let cluster = lose_all_data_while_the_first_is_behind();
+    (1..=3).for_each(|place| bootstrap(&cluster, place));
+    (1..=3).for_each(|place| cluster.wait_for_log(place, "reach furthest"));
+    let log = cluster.log_text(1);
+    let (_, rest) = log.split_once("on the host of place ").expect("the advice");
+    let best: usize = rest[..1].parse().expect("a place");
+    assert_ne!(best, 1);
+    for place in 1..=3 {
+        let advice = format!("backups-{best} --replace --alone` on the host of place {best}");
+        cluster.wait_for_log(place, &advice);
+        cluster.kill(place);
+    }
+    says(&cluster, RESTORE_FIRST, 12, &format!("Restore on the host of place {best}"));
+
+    let restore =
+        format!("restore backups-{best} --replace --alone --id {best} --data data-{best}");
+    run(&cluster, &restore, 0);
+    (1..=3).for_each(|place| bootstrap(&cluster, place));
+    for place in 1..=3 {
+        wait_for("the server rejoins", TIMEOUT, || server_id(&cluster, place));
+        assert_eq!(cluster.client(place).retry("GET late"), "+1");
+    }
+    assert_eq!(cluster.client(best).retry("SET restored 1"), "+OK");
+    for place in 1..=3 {
+        wait_for_archive_in(&cluster, &format!("backups-{place}"), "SET restored");
+        let log = cluster.log_text(place);
+        assert!(!log.contains("has a gap") && !log.contains("reach further"), "{log}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
+fn a_server_that_rejoins_with_more_than_was_restored_says_so() {
+    let cluster = lose_all_data_while_the_first_is_behind();
+    run(&cluster, RESTORE_FIRST, 0);
+    (1..=2).for_each(|place| bootstrap(&cluster, place));
+    cluster.wait_for_log(2, "reach further than the state from which this cluster was restored");
 }

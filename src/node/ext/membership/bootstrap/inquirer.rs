@@ -14,6 +14,7 @@ use crossbeam_channel::{Sender, bounded};
 use parking_lot::Mutex;
 
 use super::inquiries::InquiryReply;
+use super::lost_data::BackupReport;
 use crate::config::limits::INQUIRY_ROUND_MS_MAX;
 use crate::kv::roster::Record;
 use crate::server::bootstrap::{Answer, Former, Inquiry, Target};
@@ -27,6 +28,8 @@ const ROUND_TIMEOUT: Duration = Duration::from_millis(INQUIRY_ROUND_MS_MAX);
 
 /// How long a round goes on once a leader has answered. Silent places do not matter then.
 const AFTER_LEADER: Duration = Duration::from_millis(100);
+
+type Decoded = (InquiryReply, Option<BackupReport>);
 
 pub struct Inquirers {
     ours: Party,
@@ -43,6 +46,7 @@ pub struct Replies {
     pub answers: Vec<(Target, Answer)>,
     /// See [`InquiryReply::records`].
     pub records: Vec<Record>,
+    pub backups: Vec<(Target, BackupReport)>,
     /// Why one of the other targets has not answered.
     pub failure: Option<String>,
 }
@@ -62,10 +66,11 @@ impl Inquirers {
         let (mut replies, mut deadline) = (Replies::default(), Instant::now() + ROUND_TIMEOUT);
         while let Ok((target, result)) = results.recv_deadline(deadline) {
             match result {
-                Ok(InquiryReply { answer, records }) => {
+                Ok((InquiryReply { answer, records }, report)) => {
                     if matches!(&answer, Answer::Initialized(server) if server.is_leader) {
                         deadline = deadline.min(Instant::now() + AFTER_LEADER);
                     }
+                    replies.backups.extend(report.map(|it| (target.clone(), it)));
                     replies.answers.push((target, answer));
                     replies.records.extend(records);
                 }
@@ -79,7 +84,7 @@ impl Inquirers {
         &mut self,
         inquiry: &Inquiry,
         target: Target,
-        results: Sender<(Target, Result<InquiryReply, String>)>,
+        results: Sender<(Target, Result<Decoded, String>)>,
     ) {
         let last_address = Arc::clone(self.last_addresses.entry(target.clone()).or_default());
         let (sender, mut body) = (self.ours.clone(), to_bytes(inquiry));
@@ -99,13 +104,16 @@ impl Inquirers {
     }
 }
 
-fn decode(result: Result<(SocketAddr, Vec<u8>), DialError>) -> Result<InquiryReply, String> {
+fn decode(result: Result<(SocketAddr, Vec<u8>), DialError>) -> Result<Decoded, String> {
     match result {
         Ok((address, bytes)) => {
-            postcard::from_bytes(&bytes).map_err(|_| format!("{address}: the answer is invalid"))
+            let (reply, rest) = postcard::take_from_bytes(&bytes)
+                .map_err(|_| format!("{address}: the answer is invalid"))?;
+            Ok((reply, postcard::from_bytes(rest).ok()))
         }
         Err(error) if is_refusal(&error) => {
-            Ok(InquiryReply { answer: Answer::Refused(error.to_string()), records: Vec::new() })
+            let answer = Answer::Refused(error.to_string());
+            Ok((InquiryReply { answer, records: Vec::new() }, None))
         }
         Err(error) => Err(error.to_string()),
     }

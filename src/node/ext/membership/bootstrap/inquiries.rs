@@ -2,16 +2,18 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::lost_data::BackupReport;
 use crate::config::naming::place;
 use crate::config::{Member, check_address};
 use crate::kv::roster::{Addresses, Record, State};
 use crate::node::context::Node;
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{AdmissionReply, Answer, Former, FoundingRecord, Inquiry, Profile};
+use crate::storage::directory::{Identity, read_identity};
 use crate::transport::frame::to_bytes;
 use crate::transport::handshake::inquiry::{Request, Topic};
 
-/// What an empty server receives. The field order is the wire format.
+/// What an empty server receives. The field order is the wire format. A [`BackupReport`] may follow.
 #[derive(Serialize, Deserialize)]
 pub struct InquiryReply {
     pub answer: Answer,
@@ -22,7 +24,14 @@ pub struct InquiryReply {
 
 /// The answer of a running server, or the reason for refusing.
 pub fn answer(node: &Node, request: &Request) -> Result<Vec<u8>, String> {
-    Ok(to_bytes(&answer_empty_server(node, &decode(request)?, decode_former(request))))
+    let reply = answer_empty_server(node, &decode(request)?, decode_former(request));
+    let mut bytes = to_bytes(&reply);
+    if !reply.records.is_empty()
+        && let Ok(Identity { restored: Some(origin), .. }) = read_identity(&node.config.data)
+    {
+        bytes.extend(to_bytes(&BackupReport::RestoredFrom(origin)));
+    }
+    Ok(bytes)
 }
 
 /// The inquiry of an empty server. It may speak only for the place that TLS has authenticated.

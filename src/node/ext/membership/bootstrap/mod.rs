@@ -14,6 +14,7 @@
 mod damage;
 pub mod inquirer;
 pub(crate) mod inquiries;
+mod lost_data;
 pub mod responder;
 mod rounds;
 pub mod undecided;

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use super::inquiries::{self, InquiryReply};
+use super::lost_data::BackupReport;
 use super::undecided::Undecided;
 use crate::config::check_address;
 use crate::node::peers::port::PeerService;
@@ -14,6 +17,7 @@ use crate::transport::listener::{Inbound, Opening};
 pub struct EmptyService {
     pub rule: Arc<Undecided>,
     pub ours: Party,
+    pub backups: Arc<Mutex<BackupReport>>,
 }
 
 impl PeerService for EmptyService {
@@ -38,6 +42,7 @@ impl EmptyService {
             return Err(STARTING.to_owned());
         }
         let answer = self.rule.answer(&inquiries::decode(request)?).ok_or(STARTING)?;
-        Ok(to_bytes(&InquiryReply { answer, records: Vec::new() }))
+        let reply = InquiryReply { answer, records: Vec::new() };
+        Ok(to_bytes(&(reply, &*self.backups.lock())))
     }
 }

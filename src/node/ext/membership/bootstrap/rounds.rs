@@ -7,6 +7,7 @@ use std::{io, thread};
 use log::Level;
 
 use super::inquirer::{Inquirers, Replies};
+use super::lost_data::{self, BackupReport, OwnBackups, Verdict};
 use super::responder::EmptyService;
 use super::undecided::Undecided;
 use super::{Unnamed, damage};
@@ -21,11 +22,13 @@ use crate::node::lifecycle::progress::Progress;
 use crate::node::peers::port::PeerPort;
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{Answer, Decision, FoundingRecord, Mode, Setup, Target, Wait};
-use crate::storage::archive::names;
 use crate::transport::handshake::inquiry::Party;
 use crate::transport::secure::PeerSecurity;
 
 const ADMISSION_STAGE: &str = "waiting to be admitted by the leader";
+
+const UNREAD_BACKUPS: &str =
+    "for the other servers to read their backups: all data directories are empty";
 
 /// A server that refuses to found answers one more round of the others, so that they can refuse
 /// too instead of waiting for it.
@@ -52,12 +55,20 @@ pub(super) fn run(
     progress.set_stage("waiting for the other servers");
     let rule = Arc::new(Undecided::new(setup(config, directory)));
     let ours = Party::new(&config.cluster, config.id);
-    port.inspect(|it| it.serve_with(EmptyService { rule: Arc::clone(&rule), ours: ours.clone() }));
+    let mut backups = OwnBackups::default();
+    let may_found = matches!(directory, Unnamed::Empty(_, Mode::Bootstrap));
+    if !may_found {
+        *backups.report.lock() = BackupReport::Reach(None);
+    }
+    if let Some(port) = port {
+        let backups = Arc::clone(&backups.report);
+        port.serve_with(EmptyService { rule: Arc::clone(&rule), ours: ours.clone(), backups });
+    }
     let former = matches!(directory, Unnamed::Damaged(_)).then(|| damage::former(config));
     let mut inquirers = Inquirers::new(ours, security.clone(), former);
-    let may_found = matches!(directory, Unnamed::Empty(_, Mode::Bootstrap));
     loop {
-        if let Some(conclusion) = decide(config, &rule, &mut inquirers, progress, may_found)? {
+        let backups = may_found.then_some(&mut backups);
+        if let Some(conclusion) = decide(config, &rule, &mut inquirers, progress, backups)? {
             return Ok(conclusion);
         }
         log::info!("the cluster has used up this directory's token: starting over with a new one");
@@ -85,29 +96,37 @@ fn setup(config: &ServerConfig, directory: &Unnamed) -> Setup {
     Setup { mode, cluster, place, token, file: file.collect(), is_damaged }
 }
 
-/// `None` if the server needs a new token.
+/// `None` if the server needs a new token. Only a server that may found a cluster has `own_backups`.
 fn decide(
     config: &ServerConfig,
     rule: &Undecided,
     inquirers: &mut Inquirers,
     progress: &Progress,
-    may_found: bool,
+    mut own_backups: Option<&mut OwnBackups>,
 ) -> Result<Option<Conclusion>, ServeError> {
     let mut log = WaitLog { started: Instant::now(), recent: Vec::new() };
     loop {
         let (inquiry, targets) = rule.round();
-        let Replies { answers, records, failure } = inquirers.ask(&inquiry, targets.clone());
+        let Replies { answers, records, backups, failure } =
+            inquirers.ask(&inquiry, targets.clone());
         if let Some(former) = &mut inquirers.former {
             answers.iter().try_for_each(|(_, it)| damage::check_answer(config, former, it))?;
         }
         // Before the rule sees the answers, so that no other server counts this one as a founder.
-        if may_found && inquiry.admission.is_none() && are_all_empty(&targets, &answers) {
+        if let Some(own_backups) = &mut own_backups
+            && inquiry.admission.is_none()
+            && are_all_empty(&targets, &answers)
+        {
             NestedDirectory::check(&config.data).inspect_err(|_| thread::sleep(EXIT_DELAY))?;
-            if let Some(reason) = reason_to_await_restore(config) {
+            let verdict = own_backups.judge(config, &backups);
+            if !matches!(verdict, Verdict::MayFound) {
                 // Without answers, the rule withdraws any agreement of an earlier round.
                 rule.decide(Vec::new());
                 progress.set_stage("waiting for a restore from the backups; see its log");
-                log.waiting(Level::Warn, reason, None);
+                match verdict {
+                    Verdict::AwaitRestore(reason) => log.waiting(Level::Warn, reason, None),
+                    _ => log.waiting(Level::Info, UNREAD_BACKUPS.to_owned(), None),
+                }
                 thread::sleep(log.pause());
                 continue;
             }
@@ -116,6 +135,11 @@ fn decide(
             Decision::Found(record) => return Ok(Some(Conclusion::Found(record))),
             Decision::NewToken => return Ok(None),
             Decision::Join { cluster, server, .. } => {
+                for (_, report) in backups {
+                    if let BackupReport::RestoredFrom(origin) = report {
+                        lost_data::compare_with_restored_state(config, origin);
+                    }
+                }
                 return Ok(Some(Conclusion::Join { cluster, server, records }));
             }
             Decision::MajorityLost { empty, running } => {
@@ -140,21 +164,6 @@ fn decide(
         }
         thread::sleep(log.pause());
     }
-}
-
-/// If all data directories are lost, a service manager restarts the servers before an operator can
-/// act. An empty cluster would then serve clients as if nothing had been stored.
-fn reason_to_await_restore(config: &ServerConfig) -> Option<String> {
-    let directory = config.backup.directory.as_ref().filter(|_| config.backup.wait_for_restore)?;
-    names::has_files_of(directory, naming::configured_cluster(&config.cluster)).then(|| {
-        let directory = directory.display();
-        format!(
-            "for a restore: all data directories are empty, but {directory} has backups of this \
-             cluster. Stop the servers, run `raft-server restore {directory} --replace --alone` \
-             on the ONE host whose backups reach furthest, and start them again. To start empty \
-             instead, move the backups away, or set [backup] wait_for_restore = false"
-        )
-    })
 }
 
 /// Only such a round counts towards founding. A silent place may have a cluster to join.
