@@ -90,10 +90,10 @@ def rolling_restart(cluster):
 
 
 @contextmanager
-def all_replaced(cluster):
+def all_replaced(cluster, is_planned=False):
     """The new members have new ids and empty disks, at the addresses that the clients know."""
     for place in cluster.places:
-        cluster.stop(place)
+        cluster.stop(place, signal.SIGTERM if is_planned else signal.SIGKILL)
         cluster.start_with_empty_disk(place)
         cluster.tool("member", "replace", place, "--wait")
         cluster.wait_until_ready()

@@ -104,7 +104,23 @@ def adapt_to_cluster(files):
     }}).on('error', console.error).connect();"""
 
 
+def adapt_to_defaults(files):
+    files["ioredis-detector.js"] = files["ioredis.js"]
+    addresses = [("127.0.0.1", port) for port in [7301, 7302, 7303]]
+    files["connect.py"] = f'import redis\nclient = redis.Sentinel({addresses}).master_for("mymaster")'
+    servers = "[7301, 7302, 7303].map((port) => ({ host: '127.0.0.1', port }))"
+    files["ioredis.js"] = f"""return new (require('ioredis'))({{
+        name: 'mymaster', sentinels: {servers},
+    }}).on('error', console.error);"""
+    files["node-redis.js"] = f"""const client = require('redis').createSentinel({{
+        name: 'mymaster', sentinelRootNodes: {servers},
+    }}).on('error', console.error);
+    await client.connect();
+    return client;"""
+
+
 ADAPTERS = {
+    "planned": adapt_to_defaults,
     "proxy": adapt_to_proxy,
     "tls": adapt_to_tls,
     "client-ports": adapt_to_client_ports,

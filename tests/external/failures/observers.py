@@ -5,6 +5,7 @@ lines only go to its log.
 """
 
 import itertools
+import os
 import re
 import subprocess
 import threading
@@ -18,10 +19,13 @@ class Program:
     def __init__(self, name, row, command, interval_s=0.5):
         self.name, self.row, self.interval_s = name, row, interval_s
         self.log = Path(f"{name}.log")
+        # A writer pushes the number N to this list, and then prints `ok N` or `error: …`.
+        self.key = f"written/{name}"
+        variables = {"WRITER_KEY": self.key, "WRITER_INTERVAL_MS": str(round(interval_s * 1000))}
         self.progress = []
         self.numbers = {"ok": [], "queued": [], "exit": []}
         options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "errors": "replace"}
-        self.process = subprocess.Popen(command, **options)
+        self.process = subprocess.Popen(command, env=os.environ | variables, **options)
         threading.Thread(target=self.read, daemon=True).start()
 
     def read(self):

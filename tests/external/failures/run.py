@@ -26,6 +26,7 @@ WHOLE = {
     "sentinel": list(FAILURES),
     "proxy": list(FAILURES),
     "proxied-celery": [],  # causes its own failures
+    "planned": [],  # causes no failure
     "tls": list(FAILURES),
     # The client ports serve as sentinels.
     "client-ports": ["leader-frozen", "leader-killed", "leader-cut-off", "leader-silent"],

@@ -9,6 +9,7 @@ import sys
 import time
 
 import manual
+import planned
 import proxied_celery
 import workload
 from cluster import Cluster, wait_for
@@ -119,6 +120,8 @@ def main(binary, form, mode, *failures):
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     if mode == "proxied-celery":
         return proxied_celery.check(Cluster(binary, mode))
+    if mode == "planned":
+        return planned.check(Cluster(binary, mode))
     scenario = Scenario(binary, form, mode)
     for failure in failures:
         scenario.survive(failure)

@@ -9,6 +9,9 @@ import paths
 from observers import Holder, LockCommand, Program, Queue
 from paths import LANGUAGES, PROGRAMS, PYTHON
 
+# So that a write is often in flight when the master changes.
+FREQUENT_S = 0.02
+
 
 def prepare(mode):
     manual.write_settings(mode)
@@ -25,6 +28,10 @@ def start(cluster, mode, is_whole):
         return list(other_languages(7300, timeout_s=60))
     if mode == "unannounced":
         return [bullmq()]
+    if mode == "planned":
+        defaults = [*writers(FREQUENT_S), *other_languages(7300, 0, FREQUENT_S)]
+        command = ["node", PROGRAMS / "writer.js", "ioredis-detector.js"]
+        return [*defaults, Program("ioredis-detector", "Clients", command, FREQUENT_S)]
     programs = list(writers())
     if mode in ("sentinel", "proxy", "tls"):
         programs += [*coordination(cluster, mode), *queues(mode, is_whole)]
@@ -33,18 +40,23 @@ def start(cluster, mode, is_whole):
     return programs
 
 
-def writers():
-    yield Program("redis-py-5", "Clients", [paths.PYTHON_WITH_REDIS_5, PROGRAMS / "writer.py"])
-    yield Program("redis-py-8", "Clients", [PYTHON, PROGRAMS / "writer.py"])
-    for name in ["ioredis", "node-redis"]:
-        yield Program(name, "Clients", ["node", PROGRAMS / "writer.js", f"{name}.js"])
+def writers(interval_s=0.5):
+    for name, command in {
+        "redis-py-5": [paths.PYTHON_WITH_REDIS_5, PROGRAMS / "writer.py"],
+        "redis-py-8": [PYTHON, PROGRAMS / "writer.py"],
+        "ioredis": ["node", PROGRAMS / "writer.js", "ioredis.js"],
+        "node-redis": ["node", PROGRAMS / "writer.js", "node-redis.js"],
+    }.items():
+        yield Program(name, "Clients", command, interval_s)
 
 
-def other_languages(first_port, timeout_s):
+def other_languages(first_port, timeout_s, interval_s=0.5):
+    """A timeout of 0 leaves each library's defaults."""
     php, ruby = PROGRAMS / "writer.php", PROGRAMS / "writer.rb"
     gems = [f"-I{path}" for path in LANGUAGES.glob("share/rubygems-integration/all/gems/*/lib")]
     servers = [{"host": "127.0.0.1", "port": first_port + place} for place in (1, 2, 3)]
     for name, command in {
+        "go-redis": [LANGUAGES / "go-writer"],
         "jedis": ["java", "-XX:-UsePerfData", "-cp", f"{LANGUAGES}:{LANGUAGES}/jedis/*", "Writer"],
         "predis-1": ["php", php],
         "predis-2": ["php", "-d", f"include_path={LANGUAGES}/share/php", php],
@@ -53,7 +65,7 @@ def other_languages(first_port, timeout_s):
         "redis-client": ["ruby", *gems, ruby],
     }.items():
         task = {"client": name, "servers": servers, "timeout_ms": timeout_s * 1000}
-        yield Program(name, "Clients", [*command, json.dumps(task)])
+        yield Program(name, "Clients", [*command, json.dumps(task)], interval_s)
 
 
 def coordination(cluster, mode):

@@ -21,15 +21,16 @@ final class Writer {
       sentinels.add(new HostAndPort(it.get("host").getAsString(), it.get("port").getAsInt()));
     }
     int timeoutMillis = task.get("timeout_ms").getAsInt();
-    var config = DefaultJedisClientConfig.builder().timeoutMillis(timeoutMillis).build();
+    var builder = DefaultJedisClientConfig.builder();
+    var config = (timeoutMillis > 0 ? builder.timeoutMillis(timeoutMillis) : builder).build();
     try (var pool = new JedisSentinelPool("mymaster", sentinels, config, config)) {
-      while (true) {
-        Thread.sleep(500);
+      for (long number = 0; ; number++) {
+        Thread.sleep(Long.parseLong(System.getenv("WRITER_INTERVAL_MS")));
         try (Jedis jedis = pool.getResource()) {
-          jedis.set("java", "x");
-          System.out.println("ok");
+          jedis.rpush(System.getenv("WRITER_KEY"), Long.toString(number));
+          System.out.println("ok " + number);
         } catch (JedisException error) {
-          System.out.println(error);
+          System.out.println("error: " + error);
         }
       }
     }

@@ -6,16 +6,17 @@ const runSnippet = require('./snippet');
 
 async function main() {
   const client = await runSnippet(process.argv[2], { require });
-  for (;;) {
+  const push = (client.rPush ?? client.rpush).bind(client, process.env.WRITER_KEY);
+  for (let number = 0; ; number++) {
     try {
-      await client.set('node', 'x');
+      await push(String(number));
       const replies = await client.multi().set('node', 'x').get('node').exec();
       assert.equal(replies.flat().at(-1), 'x');
-      console.log('ok');
+      console.log(`ok ${number}`);
     } catch (error) {
-      console.log(String(error));
+      console.log(`error: ${error}`);
     }
-    await pause(500);
+    await pause(Number(process.env.WRITER_INTERVAL_MS));
   }
 }
 

@@ -30,21 +30,21 @@ if ($task['client'] === 'phpredis') {
     $connect = fn () => new Predis\Client($task['servers'], [
         'replication' => 'sentinel',
         'service' => 'mymaster',
-        'parameters' => ['read_write_timeout' => $timeout],
+        'parameters' => $timeout > 0 ? ['read_write_timeout' => $timeout] : [],
     ]);
 }
 
 $client = null;
-while (true) {
-    usleep(500_000);
+for ($number = 0;; $number++) {
+    usleep(1000 * (int) getenv('WRITER_INTERVAL_MS'));
     try {
         $client ??= $connect();
-        if (!$client->set('php', 'x')) {
+        if (!$client->rpush(getenv('WRITER_KEY'), (string) $number)) {
             throw new RedisException((string) $client->getLastError());
         }
-        echo "ok\n";
+        echo "ok $number\n";
     } catch (RedisException | Predis\PredisException $error) {
-        echo $error->getMessage(), "\n";
+        echo 'error: ', $error->getMessage(), "\n";
         // A Predis client never asks a sentinel again that has failed once, so it runs out of them.
         $client = null;
     }

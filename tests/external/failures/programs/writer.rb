@@ -5,7 +5,8 @@
 require 'json'
 
 task = JSON.parse(ARGV.fetch(0), symbolize_names: true)
-options = { sentinels: task[:servers], role: :master, timeout: task[:timeout_ms] / 1000.0 }
+options = { sentinels: task[:servers], role: :master }
+options[:timeout] = task[:timeout_ms] / 1000.0 if task[:timeout_ms].positive?
 if task[:client] == 'redis-client'
   require 'redis-client'
   client = RedisClient.sentinel(name: 'mymaster', **options).new_client
@@ -15,10 +16,10 @@ else
 end
 
 $stdout.sync = true
-loop do
-  sleep 0.5
-  client.call('SET', 'ruby', 'x')
-  puts 'ok'
+(0..).each do |number|
+  sleep Integer(ENV.fetch('WRITER_INTERVAL_MS')) / 1000.0
+  client.call('RPUSH', ENV.fetch('WRITER_KEY'), number)
+  puts "ok #{number}"
 rescue StandardError => e
-  puts e.inspect
+  puts "error: #{e.inspect}"
 end
