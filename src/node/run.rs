@@ -93,11 +93,12 @@ fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<
     }
     is_starting.store(false, Ordering::Release);
 
+    let exposed_port = listen::exposed_port(&config, &ports);
     let node = start_threads(
         &config,
         state,
         storage,
-        Started { inputs, descriptors, faults, http, shutdown },
+        Started { inputs, descriptors, faults, http, exposed_port, shutdown },
     )?;
     let needs_password = node.auth.directory.requires_authentication();
     listen::warn_if_unprotected(&config, addresses, optional_ports, needs_password);
@@ -133,6 +134,7 @@ fn stop(
     let mut output = LastOutput::default();
     let hooks = shutdown::Hooks {
         must_keep_clients: &mut events::before_clients_leave(node),
+        start_transfer: &|| super::successor::transfer(node, None),
         // Until the leadership has moved, the other servers name this one to new connections.
         send_clients_away: &|| {
             port.stop_accepting();
@@ -141,8 +143,7 @@ fn stop(
         pass_on_output: &mut || output.pass_on(node),
         has_unfinished_work: &mut events::before_exit(node),
     };
-    let result =
-        shutdown::stop_gracefully(&node.server, &node.links, &node.clients, hooks, reasons);
+    let result = shutdown::stop_gracefully(&node.server, &node.clients, hooks, reasons);
     node.links.wait_for_goodbyes();
     events::stopped(node, result)
 }

@@ -36,6 +36,8 @@ pub struct Started {
     pub descriptors: DescriptorLimits,
     pub faults: Arc<faults::Faults>,
     pub http: http::HttpPort,
+    /// See [`exposed_port`](super::lifecycle::listen::exposed_port).
+    pub exposed_port: Option<String>,
     pub shutdown: Sender<ShutdownReason>,
 }
 
@@ -45,7 +47,7 @@ pub fn start_threads(
     config: &ServerConfig,
     state: RecoveredState,
     storage: Storage,
-    Started { inputs, descriptors, faults, http, shutdown }: Started,
+    Started { inputs, descriptors, faults, http, exposed_port, shutdown }: Started,
 ) -> Result<Arc<Node>, ServeError> {
     let RecoveredState { server, machine, identity, known_peers, founding, snapshot, plan } = state;
     let Storage { log_files, snapshots, replay_watch } = storage;
@@ -85,6 +87,9 @@ pub fn start_threads(
     // What they share.
     let peers = Peers::new(config, identity, known_peers, founding, &server, inputs.peers);
     let mut node = assemble(setup, descriptors.clients, snapshot_urgency, inputs.password)?;
+    if let Some(port) = exposed_port {
+        node.auth.directory.set_exposed_port(port);
+    }
     auth::peer_secret::start(setup, &node.auth, &peers)?;
     node.clients.leaves_answers = pollers.are_several();
     let node = Node {

@@ -1,7 +1,10 @@
-//! Chooses the next leader if the operator has named none.
+//! Starts a planned leadership transfer, and chooses the next leader if the operator has named
+//! none.
 
 use std::cmp::Reverse;
 
+use super::context::Node;
+use super::ext::sentinel::write_pause;
 use super::links::Links;
 use super::shared_server::SharedServer;
 use crate::raft::Refused;
@@ -27,7 +30,15 @@ pub fn nearest_first(server: &SharedServer, links: &Links) -> Vec<ServerId> {
     status.peers.iter().map(|peer| peer.id).collect()
 }
 
-pub fn transfer_to_nearest(server: &SharedServer, links: &Links) -> Result<ServerId, Refused> {
+/// Returns the successor. It may first wait for up to a second.
+pub fn transfer(node: &Node, to: Option<ServerId>) -> Result<ServerId, Refused> {
+    write_pause::transfer_leadership(node, || match to {
+        Some(_) => node.server.update(|server| server.transfer_leadership(to)),
+        None => transfer_to_nearest(&node.server, &node.links),
+    })
+}
+
+fn transfer_to_nearest(server: &SharedServer, links: &Links) -> Result<ServerId, Refused> {
     let mut candidates = nearest_first(server, links);
     server.update(|server| {
         candidates.retain(|peer| server.raft().is_connected(*peer));

@@ -24,6 +24,9 @@ impl Server {
         if leadership != self.leadership {
             (self.leadership, self.is_upkeep_due) = (leadership, true);
             self.gateway.observe_leader(leadership.0, leadership.1);
+            if let (Some(_), term) = leadership {
+                self.elections.observe_leader(term); // ext::elections
+            }
         }
         self.gateway.observe_commit(self.raft.commit_index(), self.raft.leader_commit());
         if self.is_upkeep_due {
@@ -78,6 +81,7 @@ impl Server {
             self.observe_versions_in(&message); // ext::upgrade
             self.observe_read_leases_in(&message); // ext::read_lease
             self.exclusion.observe(&message, &self.raft); // ext::exclusion
+            self.elections.observe_message(&message); // ext::elections
             self.raft.step(from, message);
         }
         if has_rejoined && self.raft.is_leader() && !self.raft.is_silent(from) {
@@ -193,6 +197,17 @@ impl Server {
     pub fn stop(&mut self) {
         self.gateway.stop();
         self.health.is_stopping = true; // ext::health
+    }
+
+    /// See [`crate::server::gateway::Gateway::pause_writes`].
+    pub(crate) fn pause_writes(&mut self) {
+        self.gateway.pause_writes();
+    }
+
+    /// See [`crate::server::gateway::Gateway::resume_writes`].
+    pub(crate) fn resume_writes(&mut self, departed: &[ClientId]) {
+        self.gateway.resume_writes(departed);
+        self.relay();
     }
 
     /// The leader is about to remove this server, which therefore refuses pops.

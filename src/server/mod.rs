@@ -131,6 +131,7 @@ pub struct Server {
     foreign: ext::foreign::ForeignEntries,
     exclusion: ext::exclusion::ExclusionState,
     health: ext::health::Health,
+    elections: ext::elections::Elections,
     /// As they were at the start. The core has larger ones while memory is free.
     snapshot_options: raft::SnapshotOptions,
     journal_bytes_max: u64,
@@ -179,6 +180,7 @@ impl Server {
             foreign: ext::foreign::ForeignEntries::new(id, incarnation),
             exclusion: Default::default(),
             health: Default::default(),
+            elections: Default::default(),
             journal_bytes_max: u64::MAX,
             kept_log: Default::default(),
             scaled_thresholds: Default::default(),

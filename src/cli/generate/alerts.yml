@@ -77,8 +77,11 @@ groups:
             One more failure stops the cluster that {{ $labels.instance }} leads. Find the missing
             server with `raft-server member list`, and start or replace it. Restart no other.
 
+      # A read replica takes no part in a leadership transfer, so every change surprises it.
       - alert: RaftServerFrequentElections
-        expr: increase(raft_server_leader_changes_total[15m]) > 5
+        expr: >-
+          increase(raft_server_unplanned_leader_changes_total[15m]) > 5
+          and raft_server_is_voter == 1
         for: 1m
         labels:
           severity: warning

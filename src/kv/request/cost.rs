@@ -64,6 +64,8 @@ pub struct Cost {
     pub(crate) is_renewal: bool,
     /// Its entry has the store hold what it pops. Only the connection knows that.
     pub(crate) is_held_pop: bool,
+    /// It is a write of a Redis client, and so waits during a leadership transfer.
+    pub(crate) is_pausable: bool,
 }
 
 impl Cost {
@@ -108,6 +110,7 @@ impl Cost {
             kind,
             is_renewal,
             is_held_pop: false,
+            is_pausable: false,
         }
     }
 

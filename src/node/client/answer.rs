@@ -42,6 +42,10 @@ fn refusal_to_reply(refusal: Refusal) -> Reply {
             Refused::StoreFull { used_bytes, limit_bytes }.into()
         }
         Refusal::Stopping => Reply::shutdown(),
+        Refusal::LeaderMoved => Reply::busy(
+            "the client has closed its side of the connection while the leader changed; nothing \
+             was executed, try again",
+        ),
     }
 }
 

@@ -57,23 +57,29 @@ pub fn covers(address: SocketAddr, other: SocketAddr) -> bool {
         && (is_wildcard || address.ip().to_canonical() == other.ip().to_canonical())
 }
 
-/// Call it for a server without a password, with the kind and the address of each port. Fails if
-/// one lets in anyone from another host, unless the operator has chosen so.
-pub fn refuse_if_open(
-    config: &ServerConfig,
-    ports: &[(&str, SocketAddr)],
-) -> Result<(), ServeError> {
+/// The first of the `ports`, each with its kind, that only a password closes to other hosts. `None`
+/// also if the operator has chosen to do without one.
+pub fn exposed_port(config: &ServerConfig, ports: &[(&str, SocketAddr)]) -> Option<String> {
     let has_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
     let open = ports.iter().find(|(kind, address)| {
         let is_protected =
             if *kind == "peer" { config.peer_tls() == TlsMode::Required } else { has_certificates };
         !is_protected && !address.ip().to_canonical().is_loopback()
     });
-    let Some((kind, address)) = open.filter(|_| !config.auth.no_password) else { return Ok(()) };
+    let (kind, address) = open.filter(|_| !config.auth.no_password)?;
+    Some(format!("the {kind} port {address}"))
+}
+
+/// Call it for a server without a password. Fails if it has an [`exposed_port`].
+pub fn refuse_if_open(
+    config: &ServerConfig,
+    ports: &[(&str, SocketAddr)],
+) -> Result<(), ServeError> {
+    let Some(port) = exposed_port(config, ports) else { return Ok(()) };
     let problem = format!(
-        "other hosts can reach the {kind} port {address}, and there is no password, so anyone \
-         could read and delete all keys. Either set [auth] password_file, or accept that with \
-         [auth] no_password = true or RAFT_NO_PASSWORD=yes"
+        "other hosts can reach {port}, and there is no password, so anyone could read and delete \
+         all keys. Either set [auth] password_file, or accept that with [auth] no_password = true \
+         or RAFT_NO_PASSWORD=yes"
     );
     Err(ServeError::other("listening", ConfigError::Invalid { file: config.file.clone(), problem }))
 }

@@ -13,13 +13,11 @@ use signal_hook::iterator::Signals;
 use crate::node::client::Clients;
 use crate::node::error::{ServeError, ShutdownReason};
 use crate::node::ext::replay;
-use crate::node::links::Links;
 use crate::node::logging::logger::Logger;
 use crate::node::shared_server::SharedServer;
 use crate::node::spawner::spawn;
-use crate::node::successor::transfer_to_nearest;
-use crate::raft::types::Term;
-use crate::raft::{Raft, RoleName};
+use crate::raft::types::{ServerId, Term};
+use crate::raft::{Raft, Refused, RoleName};
 use crate::server::Server;
 use crate::storage::disk::failure;
 use crate::storage::journal::JournalError;
@@ -97,6 +95,8 @@ pub fn exit_on_panic(logger: Logger) {
 pub struct Hooks<'a> {
     /// Returns whether a feature still needs the server to accept and serve all connections.
     pub must_keep_clients: &'a mut dyn FnMut() -> bool,
+    /// Starts the transfer of the leadership, and returns the successor.
+    pub start_transfer: &'a dyn Fn() -> Result<ServerId, Refused>,
     /// Makes clients go to another server. Returns whether that is still in progress.
     pub send_clients_away: &'a dyn Fn() -> bool,
     /// Returns whether unread output is still worth waiting for.
@@ -109,7 +109,6 @@ pub struct Hooks<'a> {
 /// signal, and with an error if the disk fails in the meantime.
 pub fn stop_gracefully(
     server: &SharedServer,
-    links: &Links,
     clients: &Clients,
     hooks: Hooks<'_>,
     reasons: &Receiver<ShutdownReason>,
@@ -118,7 +117,8 @@ pub fn stop_gracefully(
     let run = || {
         let deadline = Instant::now() + KEEPING_TIMEOUT;
         shutdown.wait_until(|| !(hooks.must_keep_clients)() || Instant::now() > deadline)?;
-        shutdown.transfer_leadership(links)?;
+        shutdown.transfer_leadership(hooks.start_transfer)?;
+        shutdown.wait_until(|| !server.read(|it| it.gateway().are_writes_paused()))?;
         let deadline = Instant::now() + LEAVING_TIMEOUT;
         shutdown.wait_until(|| !(hooks.send_clients_away)() || Instant::now() > deadline)?;
         shutdown.drain(clients, hooks.pass_on_output)?;
@@ -140,10 +140,10 @@ struct Shutdown<'a> {
 
 impl Shutdown<'_> {
     /// Spares the cluster an election timeout (diss. §3.10). The server keeps serving meanwhile.
-    fn transfer_leadership(&self, links: &Links) -> Step {
+    fn transfer_leadership(&self, start: &dyn Fn() -> Result<ServerId, Refused>) -> Step {
         let (term, leads) =
             self.server.read(|it| (it.raft().current_term(), it.raft().is_leader()));
-        match leads.then(|| transfer_to_nearest(self.server, links)) {
+        match leads.then(start) {
             Some(Ok(successor)) => {
                 let start = Instant::now();
                 self.wait_until(|| !self.server.read(|it| is_undecided(it.raft(), term)))?;
@@ -233,11 +233,12 @@ mod tests {
         let clients = Clients::new(1, Default::default(), Default::default());
         let hooks = Hooks {
             must_keep_clients: &mut || false,
+            start_transfer: &|| Err(Refused::NoSuccessor),
             send_clients_away: &|| false,
             pass_on_output: &mut || false,
             has_unfinished_work: &mut || false,
         };
-        let result = stop_gracefully(&harness.server, &Links::default(), &clients, hooks, &reasons);
+        let result = stop_gracefully(&harness.server, &clients, hooks, &reasons);
         assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);
     }

@@ -308,6 +308,7 @@ impl ServerCommand {
             | Self::Admin(
                 AdminCommand::UnblockClient { .. }
                 | AdminCommand::Save { waits: true }
+                | AdminCommand::Transfer { .. }
                 | AdminCommand::Failover { .. },
             )
             | Self::LearnVersion(_) => true,

@@ -14,6 +14,7 @@
 //! | `foreign` | tells this server's entries from those of an earlier server with its id |
 //! | `exclusion` | notices that this server is not a member |
 //! | `health` | notices that this server is cut off or behind |
+//! | `elections` | counts the changes of the leader that nobody has asked for |
 //! | `long_journal` | makes the snapshots of a large store rare, and restarts from its long log |
 //! | `archive` | hands executed entries to the log archiver |
 //! | `divergence` | compares state hashes |
@@ -27,6 +28,7 @@
 mod archive;
 pub(super) mod budget;
 pub mod divergence;
+pub(super) mod elections;
 pub(super) mod exclusion;
 pub(super) mod foreign;
 pub(super) mod health;

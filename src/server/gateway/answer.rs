@@ -74,6 +74,8 @@ pub enum Refusal {
     },
     /// This server is shutting down.
     Stopping,
+    /// The write has waited for a leadership transfer, and its client has stopped sending since.
+    LeaderMoved,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

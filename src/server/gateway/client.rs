@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use super::ext::growth::is_small;
 use super::ext::large;
+use super::ext::pause::Pause;
 use super::ext::throttle::Window;
 use super::reads::applied_index;
 use super::request::Footprint;
@@ -24,6 +25,7 @@ pub(super) struct ClientState {
     pub(super) queue: VecDeque<(Slot, RequestKind)>,
     /// The first request in `queue` is a write that may be slow, and waits for the throttle.
     pub(super) is_throttled: bool,
+    pub(super) pause: Pause,
     /// Limits the started writes that may be slow.
     pub(super) window: Window,
     /// All requests that are accepted and not answered. Deadlines increase with slots.
@@ -119,8 +121,9 @@ impl ClientState {
     /// A write waits until the earlier reads are answered. Requests after a WAITINDEX wait for it,
     /// because they must see the entry that it waits for. A read can start despite earlier writes:
     /// it waits for them, and for earlier reads, just before it executes.
-    pub(super) fn may_start(&self, request: &RequestKind) -> bool {
+    pub(super) fn may_start(&self, slot: Slot, request: &RequestKind) -> bool {
         match request {
+            _ if self.pause.holds(slot) => false, // ext::pause
             RequestKind::Wait { .. } | RequestKind::ReadIndex => true,
             _ if self.waits_started > 0 || self.is_throttled => false,
             RequestKind::Write(_) => self.reads_started == 0,
@@ -193,7 +196,7 @@ impl Gateway {
 
     pub(super) fn start_or_queue(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
         let state = self.clients.get_mut(&client).expect("the request is pending");
-        if state.queue.is_empty() && state.may_start(&request) {
+        if state.queue.is_empty() && state.may_start(slot, &request) {
             self.start(client, slot, request);
         } else {
             state.queue.push_back((slot, request));
@@ -233,8 +236,8 @@ impl Gateway {
     /// Starts as many of the connection's queued requests as its order allows.
     pub(super) fn start_queued(&mut self, client: ClientId) {
         while let Some(state) = self.clients.get_mut(&client)
-            && let Some((_, request)) = state.queue.front()
-            && state.may_start(request)
+            && let Some((slot, request)) = state.queue.front()
+            && state.may_start(*slot, request)
             && let Some((slot, request)) = state.queue.pop_front()
         {
             self.start(client, slot, request);

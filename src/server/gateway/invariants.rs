@@ -106,7 +106,7 @@ fn check_client(state: &ClientState) {
     assert_eq!(state.waits_started, waits, "a client's WAITINDEX requests are counted");
 
     assert!(state.unreleased_reads.len() <= reads, "only a read that has started is held back");
-    let is_stuck = state.queue.front().is_some_and(|(_, request)| state.may_start(request));
+    let is_stuck = state.queue.front().is_some_and(|(slot, it)| state.may_start(*slot, it));
     assert!(!is_stuck, "a queued request starts as soon as its client's order allows it");
     let is_write = |(_, it): &(Slot, RequestKind)| matches!(it, RequestKind::Write(_));
     let only_writes = count(|_| true) == writes + queued && state.queue.iter().all(is_write);

@@ -83,7 +83,7 @@ use self::request::Footprint;
 pub use self::request::{ClientId, Slot};
 pub(crate) use self::request::{PendingRead, Request, RequestKind, is_large};
 use self::writes::Writes;
-use crate::kv::request::Growth;
+use crate::kv::request::{Cost, Growth};
 use crate::raft::types::{Index, ServerId, Term};
 use crate::server::coverage::{self, Branch};
 
@@ -107,6 +107,7 @@ pub struct Gateway {
     /// The tick since which the local commit index has been stuck below the leader's.
     behind_since: Option<u64>,
     stopping: bool,
+    are_writes_paused: bool,
     removal: Removal,
     /// A connection stays here between requests, because most send another one soon. It is removed
     /// once its client has hung up and it has no pending request.
@@ -155,6 +156,7 @@ impl Gateway {
             commit_index: Index::ZERO,
             behind_since: None,
             stopping: false,
+            are_writes_paused: false,
             removal: Removal::default(),
             clients: HashMap::default(),
             next_deadline: 0,
@@ -183,9 +185,12 @@ impl Gateway {
     /// - A request beyond `Options::pending_bytes_max` waits for capacity. The caller must bound
     ///   the total size of its unanswered requests.
     pub(crate) fn submit_request(&mut self, client: ClientId, slot: Slot, request: Request) {
-        let is_held_pop = request.cost.is_held_pop;
+        let Cost { is_held_pop, is_pausable, .. } = request.cost;
         let (footprint, request) = (request.footprint(), request.kind);
         let state = self.clients.entry(client).or_default();
+        if is_pausable {
+            state.pause.observe_write(slot, self.are_writes_paused); // ext::pause
+        }
         if let Some(refusal) = state.refusal {
             self.refuse_on_arrival(client, slot, refusal); // ext::pipeline
         } else if is_held_pop && self.expects_removal() {

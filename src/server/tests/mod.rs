@@ -13,6 +13,7 @@ mod log_time;
 mod long_journal;
 mod message_loss;
 mod ordering;
+mod pause;
 mod pipelines;
 mod reads;
 mod roster;

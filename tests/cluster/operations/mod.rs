@@ -14,7 +14,8 @@ pub mod member;
 mod metrics;
 #[cfg(target_os = "linux")]
 mod namespaces;
-pub mod problems;
+pub mod planned_failover;
+mod problems;
 mod quiet;
 mod read_replicas;
 mod sentinel;

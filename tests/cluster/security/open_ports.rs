@@ -53,3 +53,29 @@ fn a_password_from_acl_setuser_counts() {
     assert!(output.status.success(), "{}", text(&output));
     assert_serves(&cluster, exposed(&cluster, &[]));
 }
+
+#[test]
+fn nopass_opens_no_running_server_to_other_hosts() {
+    let cluster = Cluster::prepare_open(2);
+    cluster.enable_password("");
+    cluster.spawn(1, exposed(&cluster, &[]));
+    let mut on_loopback = cluster.command("serve", 2, &cluster.data(2));
+    on_loopback.arg("--bootstrap");
+    cluster.spawn(2, on_loopback);
+    cluster.wait_until_settled();
+    assert_eq!(cluster.client(1).retry("SET card 4111"), "+OK");
+    let reply = cluster.client(1).retry("ACL SETUSER default on nopass ~* +@all");
+    assert!(reply.starts_with("-ERR") && reply.contains("no_password"), "{reply}");
+
+    // The other server cannot know that the first is exposed.
+    assert_eq!(cluster.client(2).retry("ACL SETUSER default nopass"), "+OK");
+    cluster.wait_for_log(1, "default-locked");
+    let mut stranger = cluster.connect_unauthenticated(1);
+    assert!(stranger.call("GET card").starts_with("-NOAUTH"));
+    assert!(stranger.call("AUTH default anything").starts_with("-WRONGPASS"));
+    assert_eq!(cluster.connect_unauthenticated(2).call("GET card"), "+4111");
+
+    assert_eq!(cluster.connect_unauthenticated(2).call("ACL SETUSER default >again"), "+OK");
+    cluster.log_in_as("default", "again");
+    assert_eq!(cluster.client(1).retry("GET card"), "+4111");
+}

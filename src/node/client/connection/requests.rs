@@ -211,7 +211,10 @@ impl Connection {
         let revision = self.access.revision.expect("only a user's request is submitted");
         let request = match request {
             ClientRequest::Write(proposal) => match self.on_write(slot, &proposal) {
-                Ok(annotations) => Request::annotated(&proposal, revision, cost, &annotations),
+                Ok(annotations) => {
+                    let cost = Cost { is_pausable: self.session.is_redis_client(), ..cost };
+                    Request::annotated(&proposal, revision, cost, &annotations)
+                }
                 Err(refusal) => return self.accept_answer(slot, Answer::Done(refusal)),
             },
             ClientRequest::Read(it) => Request { kind: RequestKind::Read(it), cost },

@@ -5,10 +5,15 @@
 //! for the result of the election. The wait has an end, because the missing leader may mean that
 //! this server is cut off. From then on queries are answered at once, and clients ask another.
 
+use crate::config::limits::TICK_MS;
 use crate::protocol::TopologyQuery;
 use crate::protocol::topology::{Endpoint, MasterChange};
 use crate::raft::types::ServerId;
 use crate::server::gateway::ClientId;
+
+/// While the old master still runs, a new one is announced this much later. The old master needs
+/// the time to note who its clients were before the announcement (`write_pause`).
+pub const ANNOUNCEMENT_DELAY_TICKS: u64 = 100 / TICK_MS;
 
 /// A leader, and its client address.
 pub type Master = (ServerId, Endpoint);
@@ -22,6 +27,8 @@ pub struct MasterWatch {
     is_live: bool,
     /// The wait for a leader has ended without one.
     is_down: bool,
+    /// For how long the announcement of a new master has been delayed.
+    delayed_ticks: u64,
     /// At most one query per connection.
     pub waiting: Vec<(ClientId, TopologyQuery)>,
 }
@@ -30,6 +37,17 @@ impl MasterWatch {
     /// The last live leader.
     pub fn master(&self) -> Option<&Master> {
         self.master.as_ref()
+    }
+
+    /// Whether this tick must not announce `leader` yet.
+    pub fn delays(&mut self, leader: Option<&Master>, is_master_running: bool) -> bool {
+        let is_switch = leader.zip(self.master()).is_some_and(|(new, old)| new.1 != old.1);
+        if is_switch && is_master_running && !self.is_down {
+            self.delayed_ticks += 1;
+        } else {
+            self.delayed_ticks = 0;
+        }
+        (1..=ANNOUNCEMENT_DELAY_TICKS).contains(&self.delayed_ticks)
     }
 
     /// Takes the live leader of this tick. Without one, the master is down unless the server
@@ -107,6 +125,15 @@ mod tests {
         assert!(watch.is_settled(None) && watch.take_settled().len() == 1);
         assert_eq!(watch.tick(leader(1), true), Some(MasterChange::Up(endpoint(1))));
         assert_eq!(watch.tick(leader(1), true), None);
+    }
+
+    #[test]
+    fn a_switch_is_delayed_only_while_the_old_master_runs() {
+        let mut watch = watching_server_1();
+        assert!(!watch.delays(leader(1).as_ref(), true));
+        assert!(!watch.delays(leader(2).as_ref(), false));
+        let delayed = (0..100).take_while(|_| watch.delays(leader(2).as_ref(), true)).count();
+        assert_eq!(delayed as u64, ANNOUNCEMENT_DELAY_TICKS);
     }
 
     #[test]

@@ -65,12 +65,21 @@ fn answer_now(node: &Node, client: &Client, query: &TopologyQuery, view: &mut To
 
 /// Publishes a change of the master, and then answers the queries that have waited for it.
 pub fn tick(node: &Node) {
-    let (id, expects_leader) = node.server.read(|it| (live_leader(it), it.expects_leader()));
+    let master = node.sentinel.watch.lock().master().map(|(id, _)| *id);
+    let (id, expects_leader, is_master_running) = node.server.read(|server| {
+        let raft = server.raft();
+        let is_master_running = master.is_some_and(|it| it == raft.id() || raft.is_connected(it));
+        (live_leader(server), server.expects_leader(), is_master_running)
+    });
     let leader = with_address(node, id);
     let (change, queries) = {
         let mut watch = node.sentinel.watch.lock();
-        // No query waits for a leader whose address is unknown.
-        let change = watch.tick(leader, expects_leader && id.is_none());
+        let change = if watch.delays(leader.as_ref(), is_master_running) {
+            watch.tick(None, true)
+        } else {
+            // No query waits for a leader whose address is unknown.
+            watch.tick(leader, expects_leader && id.is_none())
+        };
         node.pubsub.status.is_unavailable.store(watch.is_settled(None), Ordering::Relaxed);
         node.pubsub.status.has_master.store(watch.has_live_master(), Ordering::Relaxed);
         (change, watch.take_settled())

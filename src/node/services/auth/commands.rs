@@ -116,7 +116,11 @@ fn set_user(
         added: Vec::new(),
     };
     let rules = rules.iter().map(|rule| hasher.hash_rule(rule)).collect::<Result<_, _>>()?;
-    let outcome = change(node, client, &UserChange::Set { name: name.into(), rules })?;
+    let user_change = UserChange::Set { name: name.into(), rules };
+    if name == DEFAULT_USER {
+        check_stays_closed(node, &accounts, &user_change)?;
+    }
+    let outcome = change(node, client, &user_change)?;
     if let Some(user) = node.auth.directory.current().users.get(name) {
         for (password, hash) in &hasher.added {
             node.auth.cache.remember(password, hash, user.passwords());
@@ -126,6 +130,19 @@ fn set_user(
         client.with_connection(Connection::exempt_from_authentication);
     }
     Ok(outcome)
+}
+
+/// Refuses a change after which this server would admit nobody as `default`, and not start again.
+fn check_stays_closed(node: &Node, accounts: &Accounts, change: &UserChange) -> Result<(), Reply> {
+    let Some(port) = node.auth.directory.exposed_port() else { return Ok(()) };
+    let mut users = accounts.users.clone();
+    if users.apply(0, change.clone()).is_err() || users.requires_authentication() {
+        return Ok(());
+    }
+    Err(Reply::err(format!(
+        "the user default would need no password, and other hosts can reach {port}; nothing was \
+         changed. To let everyone in, first restart the servers with [auth] no_password = true"
+    )))
 }
 
 /// Submits the change, and returns once the reachable servers have applied it.

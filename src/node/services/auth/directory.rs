@@ -6,9 +6,12 @@
 //!   end of that log are in force, so that a removed password does not come back. They are
 //!   *provisional* if they differ from the snapshot's, because the last entries may never commit.
 //! - The password from `[auth] password_file` is in force before the cluster has stored one.
+//!
+//! A server that other hosts can reach does not start without a password. If `default` loses its
+//! password later, such a server admits nobody as that user.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 use parking_lot::{Mutex, RwLock};
@@ -27,6 +30,7 @@ pub struct Directory {
     published: Mutex<Published>,
     /// What `default` needs for as long as the replicated users have never had a password.
     first_password: Option<PasswordHash>,
+    exposed_port: OnceLock<String>,
 }
 
 struct Published {
@@ -45,6 +49,8 @@ pub struct Accounts {
     pub awaits_first_password: bool,
     /// They come from the recovered log, and may hold a grant that never commits.
     pub is_provisional: bool,
+    /// `default` has no password, and this server has a port that needs one.
+    pub is_default_locked: bool,
     rights: OrdMap<Bytes, Arc<Rights>>,
 }
 
@@ -59,7 +65,17 @@ impl Directory {
             current: RwLock::new(Arc::new(accounts)),
             published: Mutex::new(Published { users, recovered: Some(recovered) }),
             first_password,
+            exposed_port: OnceLock::new(),
         }
+    }
+
+    /// Names a port that only a password closes to other hosts. Call it before any user changes.
+    pub fn set_exposed_port(&self, port: String) {
+        self.exposed_port.set(port).expect("it is set only at the start");
+    }
+
+    pub fn exposed_port(&self) -> Option<&str> {
+        self.exposed_port.get().map(String::as_str)
     }
 
     /// The generation of [`current`](Self::current).
@@ -91,7 +107,10 @@ impl Directory {
         if old.users == users && !old.recovered.is_some_and(|recovered| recovered.is_provisional) {
             return None;
         }
-        let accounts = Arc::new(Accounts::new(users, self.first_password, Some(&self.current())));
+        let mut accounts = Accounts::new(users, self.first_password, Some(&self.current()));
+        accounts.is_default_locked =
+            self.exposed_port().is_some() && !accounts.users.requires_authentication();
+        let accounts = Arc::new(accounts);
         *self.current.write() = Arc::clone(&accounts);
         self.generation.store(accounts.generation, Ordering::Release);
         Some(accounts)
@@ -125,12 +144,13 @@ impl Accounts {
             rights,
             awaits_first_password: first.is_some(),
             is_provisional: false,
+            is_default_locked: false,
             users,
         }
     }
 
     pub fn rights(&self, name: &[u8]) -> Option<&Arc<Rights>> {
-        self.rights.get(name)
+        self.rights.get(name).filter(|_| !(self.is_default_locked && name == DEFAULT_USER))
     }
 
     /// The rights of the user with this id, unless that user has another revision by now.
@@ -141,7 +161,7 @@ impl Accounts {
     /// Whether `default` is the only user and is open, as in a cluster that does not use users.
     /// There is then no password to guess and no name to hide.
     pub fn has_no_secrets(&self) -> bool {
-        self.rights.len() == 1 && !self.users.requires_authentication()
+        self.rights.len() == 1 && self.anonymous_rights().is_some()
     }
 
     /// The rights of a connection that has not authenticated: none if authentication is on.

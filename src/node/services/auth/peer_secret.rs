@@ -40,7 +40,7 @@ pub fn initial_keys(place: u32, password: Option<&Password>) -> PeerKeys {
 
 pub fn cluster_keys(accounts: &Arc<Accounts>) -> Option<ClusterKeys> {
     let PeerSecret { secret: Secret(secret), is_demanded } = *accounts.users.peer_secret()?;
-    let is_required = is_demanded && accounts.users.requires_authentication();
+    let is_required = is_demanded && accounts.anonymous_rights().is_none();
     let accounts = Arc::clone(accounts);
     let passwords = LazyLock::new(Box::new(move || admitting_passwords(&accounts)) as _);
     Some(ClusterKeys { secret, passwords, is_required })

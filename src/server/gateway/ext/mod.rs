@@ -11,12 +11,14 @@
 //! | `large` | deadlines, retries and admission of large requests |
 //! | `overdue` | retrying reads that found the state too old |
 //! | `removal` | refusing pops just before this server is removed |
+//! | `pause` | holding writes back during a leadership transfer |
 
 mod admission;
 pub(super) mod backpressure;
 pub(super) mod growth;
 pub(super) mod large;
 mod overdue;
+pub(super) mod pause;
 mod pipeline;
 pub(super) mod removal;
 pub(super) mod space;

@@ -10,7 +10,7 @@ use crate::kv::reply::{Refused, Reply};
 use crate::kv::roster::State;
 use crate::node::context::Node;
 use crate::node::events;
-use crate::node::successor::transfer_to_nearest;
+use crate::node::successor;
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::Server;
@@ -36,10 +36,7 @@ pub fn transfer(node: &Node, to: Option<u32>) -> Reply {
     if node.server.read(|server| to == Some(server.raft().id()) && server.raft().is_leader()) {
         return reply(node, Ok("this server leads already"));
     }
-    let result = match to {
-        Some(_) => node.server.update(|server| server.transfer_leadership(to)),
-        None => transfer_to_nearest(&node.server, &node.links),
-    };
+    let result = successor::transfer(node, to);
     reply(node, result.map(|_| "leadership is being handed over"))
 }
 

@@ -49,7 +49,20 @@ pub fn reload(node: &Node) {
 
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
     let has_file = matches!(node.auth.password_file, PasswordFile::Read { .. });
-    if has_file && node.readiness.has_replayed() && !node.auth.directory.requires_authentication() {
+    if !node.readiness.has_replayed() || node.auth.directory.requires_authentication() {
+        return;
+    }
+    if let Some(port) = node.auth.directory.exposed_port() {
+        out.push(Problem::error(
+            "default-locked",
+            format!(
+                "this server admits nobody as the user default, because that user has nopass and \
+                 other hosts can reach {port}"
+            ),
+            "run `ACL SETUSER default >PASSWORD` on another server, or `raft-server \
+             reset-password`, or restart with [auth] no_password = true",
+        ));
+    } else if has_file {
         out.push(Problem::warning(
             "authentication-off",
             "authentication is off although [auth] password_file is set, because the user default \
