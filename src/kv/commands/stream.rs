@@ -3,6 +3,7 @@
 //! | file | content |
 //! |---|---|
 //! | `entries` | adding, listing and removing entries |
+//! | `deletion` | XDELEX and XACKDEL |
 //! | `read` | XREAD and XREADGROUP, and what a server needs to make their clients wait |
 //! | `groups` | XGROUP |
 //! | `pending` | the entries that were delivered and not acknowledged |
@@ -10,6 +11,7 @@
 //! | `lag` | how many entries a group has read, and has yet to read |
 //! | `words` | ids, names and subcommands in arguments and replies |
 
+mod deletion;
 mod entries;
 mod groups;
 mod info;
@@ -97,6 +99,20 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         "GROUPS" exactly(1) [Read Stream Slow] [At(1): Read],
         "CONSUMERS" exactly(2) [Read Stream Slow] [At(1): Read],
         "HELP" exactly(0) [Stream Slow];
+
+    since V10 in Stream;
+    "XDELEX" "key [KEEPREF|DELREF|ACKED] IDS numids id [id ...]", at_least(4),
+        Shrink(deletion::delete),
+        [Write Stream Fast] [At(0): Write] + DeletesEntries + RemovesNamed,
+        "deletes the entries; for each, 1 if deleted, 2 if a group needs it, -1 if absent",
+        help: &[
+            "KEEPREF, the default, leaves a deleted entry pending. DELREF acknowledges it in all",
+            "groups. ACKED deletes only an entry that every group has read and acknowledged.",
+        ];
+    "XACKDEL" "key group [KEEPREF|DELREF|ACKED] IDS numids id [id ...]", at_least(5),
+        Shrink(deletion::acknowledge_and_delete),
+        [Write Stream Fast] [At(0): Write] + DeletesEntries + RemovesNamed,
+        "acknowledges the group's pending entries, and deletes them like XDELEX";
 
     // A server sends these on behalf of a client that waits in XREAD or XREADGROUP.
     since V6 in Log;

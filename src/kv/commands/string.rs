@@ -6,6 +6,7 @@
 //! A command that reads a key's string fails with WRONGTYPE if the key holds a collection. SET and
 //! MSET replace a value of any type.
 
+mod bounded;
 mod many;
 mod subsequence;
 
@@ -154,6 +155,18 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         Grow(many::set_with_expiry),
         [Write String Slow] [CountedPairs(0): Write] Arguments + SetsDeadline,
         "sets all the keys with one expiry, or none of them: 1 if set, otherwise 0";
+
+    since V10 in Data;
+    "INCREX" "key [BYINT increment|BYFLOAT increment] [LBOUND min] [UBOUND max] [SATURATE] [NX|XX] \
+        [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|PERSIST] [ENX]", at_least(1),
+        Grow(bounded::increment),
+        [Write String Fast] [At(0): ReadAndWrite] + AddsLittle + ComputesFloat + SetsDeadline,
+        "adds to the key's value within bounds; returns the value and what was added",
+        help: &[
+            "Beyond a bound, nothing is added, or with SATURATE as much as fits.",
+            "ENX sets the expiry only if the key has none.",
+            "Example: INCREX requests:ana UBOUND 100 EX 60 ENX",
+        ];
 
     since V6 in Log;
     "SET" "key value IFNE old [GET] [PX milliseconds|PXAT milliseconds|KEEPTTL]", between(4, 7),

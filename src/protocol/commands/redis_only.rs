@@ -24,21 +24,27 @@ const SUBCOMMANDS: &[(&str, &str)] = &[
     ("script", "debug"),
 ];
 
-/// What Redis has added up to 8.8, and Valkey up to 9.1.
+/// What Redis has added up to 8.12, and Valkey up to 9.2.
 const NEWER_COMMANDS: &str = "\
-    arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget \
-    armset arnext arop arring arscan arseek arset client|capa client|import-source \
-    cluster|cancelslotmigrations cluster|flushslot cluster|getslotmigrations cluster|migrateslots \
-    cluster|migration cluster|slot-stats cluster|syncslots clusterscan commandlog commandlog|get \
-    commandlog|help commandlog|len commandlog|reset digest hotkeys \
-    hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop increx \
-    script|show trimslots vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange \
-    vrem vsetattr vsim xackdel xcfgset xdelex xidmprecord xnack";
+    acl|delrole acl|digest acl|getrole acl|roles acl|setrole arcount ardel ardelrange arget \
+    argetrange argrep arinfo arinsert arlastitems arlen armget armset arnext arop arring arscan \
+    arseek arset bitconvert bitrangeintarray bitroarop bless bless|clear bless|get bless|scan \
+    bless|set blmovem bzmove client|capa client|import-source cluster|cancelslotmigrations \
+    cluster|flushslot cluster|getslotmigrations cluster|migrateslots cluster|migration \
+    cluster|slot-stats cluster|syncslots clusterscan commandlog commandlog|get commandlog|help \
+    commandlog|len commandlog|reset config|info digest himport himport|discard himport|discardall \
+    himport|prepare himport|set hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start \
+    hotkeys|stop lmovem phdel phget phgetall phmget phmset phpathcount phpathdel phpathexists \
+    phpathscan phprefixes phscan phset saddex script|show sdiffcard sexpire sexpireat sexpiretime \
+    spersist spexpire spexpireat spexpiretime spttl sttl sunioncard trimslots vadd vcard vdim \
+    vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim xcfgset \
+    xidmprecord xnack zmove zmovemember";
 
 /// The commands of the modules that come with Redis 8 begin with one of these and a dot.
 const MODULE_PREFIXES: &str = "_ft bf cf cms ft json search tdigest timeseries topk ts";
 
-const NEWER_CATEGORIES: &str = "array bloom cms cuckoo json search tdigest timeseries topk";
+const NEWER_CATEGORIES: &str =
+    "array bloom cms cuckoo json pathhash ratelimit search tdigest timeseries topk";
 
 /// Whether a rule may name this command, although this server lacks it.
 pub fn is_known_command(name: &[u8]) -> bool {

@@ -139,12 +139,14 @@ fn line_of(spec: &Spec, random: &mut Random) -> String {
         words.push(match *part {
             "numkeys" => parts[position + 1..].iter().take_while(is_key).count().to_string(),
             "numfields" => parts.iter().filter(|it| **it == "field").count().to_string(),
+            "numids" => parts.iter().filter(|it| **it == "id").count().to_string(),
             _ if is_key(&part) => {
                 let is_typed = TYPES.contains(&spec.section) && random.chance(8_000);
                 let section = if is_typed { spec.section } else { random.pick(&TYPES) };
                 format!("{section:?}{}", u8::from(random.chance(3_000)))
             }
             "database" => random.pick(&DATABASES).to_string(),
+            "id" if parts.contains(&"numids") => random.pick(&["0-1", "1", "2"]).to_owned(),
             "id" => random.pick(&["*", "*", "0", ">"]).to_owned(),
             "type" => random.pick(&["u8", "list"]).to_owned(),
             "unit" => random.pick(&["M", "KM", "MI"]).to_owned(),

@@ -12,6 +12,8 @@ MSET {string value}; MSETNX {string value}; MGET {any}; SETNX any value; GETSET 
 APPEND string value; STRLEN string; SETRANGE string small value; GETRANGE string small small
 INCR string; DECRBY string index; INCRBY string integer; INCRBYFLOAT string float
 MSETEX 1 string value [NX|XX] [KEEPTTL]; MSETEX 2 any value string value [PXAT deadline] [NX|XX]
+INCREX string [BYINT integer] [LBOUND integer] [UBOUND integer] [SATURATE] [PXAT deadline] [ENX]
+INCREX string BYFLOAT float [LBOUND float] [UBOUND float] [SATURATE] [PERSIST]; INCREX string
 GETEX string PERSIST; GETEX string PXAT deadline; LCS text text [LEN]; SET text value
 SETBIT string offset 0|1; GETBIT string offset; BITCOUNT string [index index] [BIT]
 BITPOS string 0|1 [index] [index] [BIT]; BITOP AND|OR|XOR any {string}; BITOP NOT any string
@@ -91,7 +93,8 @@ XREADGROUP GROUP group consumer [COUNT count] [NOACK] STREAMS stream >; XINFO GR
 XREADGROUP GROUP group consumer [COUNT count] STREAMS stream stream >|0 >|id; XACK stream group {id}
 XPENDING stream group; XPENDING stream group [IDLE idle] first last index [consumer]
 XCLAIM stream group consumer idle {id} [IDLE 90000000] [RETRYCOUNT index] [FORCE] [JUSTID]
-XCLAIM stream group consumer 0 id LASTID id
+XCLAIM stream group consumer 0 id LASTID id; XDELEX stream [KEEPREF|DELREF|ACKED] ids
+XACKDEL stream group [KEEPREF|DELREF|ACKED] ids; XACKDEL stream group ACKED ids
 XAUTOCLAIM stream group consumer idle first [COUNT count] [JUSTID]
 """
 
@@ -110,6 +113,7 @@ GEOSEARCH places BYPOLYGON polygon [shape]; GEOSEARCHSTORE near places BYPOLYGON
 # Parts of templates. One of the alternatives is chosen.
 PHRASES = {
     "named": ["FIELDS 1 member", "FIELDS 2 member member", "FIELDS 3 a b member"],
+    "ids": ["IDS 1 id", "IDS 3 id id id"],
     "assigned": ["FIELDS 1 member value", "FIELDS 2 a value member value"],
     "expiry": ["PXAT deadline", "PXAT deadline", "EXAT 4000000000", "PXAT 1", "EX 0"],
     "center": ["FROMMEMBER place", "FROMLONLAT position"],
@@ -144,7 +148,7 @@ NONSENSE = ["nonsense", "", "1.5", "-1", "nan", "99999999999999999999"]
 # Not damaged: the reply would be random, or the error for another of two invalid arguments.
 FRAGILE = "SPOP|RAND|SCAN|SORT|EXPIREAT|GETEX"
 
-UNWATCHED = "XGROUP|XREADGROUP|XACK|XCLAIM|XAUTOCLAIM|XSETID"
+UNWATCHED = "XGROUP|XREADGROUP|XACK|XCLAIM|XAUTOCLAIM|XSETID|XDELEX"
 
 # Far in the future, in Unix milliseconds: no key expires during a run.
 DEADLINE_MS = 4_000_000_000_000

@@ -4,6 +4,8 @@
 //! the results are part of the replicated state, so none depends on the platform. They equal those
 //! of Redis on x86-64.
 
+use std::cmp::Ordering;
+
 use rustc_apfloat::Float;
 use rustc_apfloat::ieee::X87DoubleExtended;
 
@@ -54,6 +56,25 @@ pub(in crate::kv) fn format_double(number: f64) -> String {
 pub(in crate::kv::commands) struct Extended(X87DoubleExtended);
 
 impl Extended {
+    pub(in crate::kv::commands) const ZERO: Extended = Extended(X87DoubleExtended::ZERO);
+
+    pub(in crate::kv::commands) fn largest() -> Extended {
+        Extended(X87DoubleExtended::largest())
+    }
+
+    pub(in crate::kv::commands) fn negated(self) -> Extended {
+        Extended(-self.0)
+    }
+
+    /// No text is parsed as NaN, so all numbers are ordered.
+    pub(in crate::kv::commands) fn compare(self, other: Extended) -> Ordering {
+        self.0.partial_cmp(&other.0).unwrap_or(Ordering::Equal)
+    }
+
+    pub(in crate::kv::commands) fn finite_sum(self, other: Extended) -> Option<Extended> {
+        Some(Extended((self.0 + other.0).value)).filter(|sum| sum.is_finite())
+    }
+
     /// Accepts the same forms as [`parse_double`].
     pub(in crate::kv::commands) fn parse(text: &[u8]) -> Option<Extended> {
         if text.len() > FLOAT_TEXT_BYTES_MAX {

@@ -36,7 +36,7 @@ const REFUSED: &str = "
     GEORADIUSBYMEMBER zset 0 1 KM STOREDIST NEW, GEOSEARCHSTORE NEW zset FROMMEMBER 0 BYBOX 1 1 KM,
     HSETEX hash EX 9 FIELDS 1 NEW v, HGETEX hash EX 9 FIELDS 1 #, HEXPIRE hash 9 FIELDS 1 #,
     HPEXPIRE hash 9000 FIELDS 1 #, HEXPIREAT hash 9999 FIELDS 1 #, HPEXPIREAT hash 9999 FIELDS 1 #,
-    LEASE GRANT 9000, SET NEW v LEASE 2, SETLEASED NEW v LEASE 2";
+    LEASE GRANT 9000, SET NEW v LEASE 2, SETLEASED NEW v LEASE 2, INCREX NEW EX 9";
 
 /// Those that it accepts, at least in the first round.
 const ACCEPTED: &str = "
@@ -52,7 +52,7 @@ const ACCEPTED: &str = "
     ZREMRANGEBYLEX zset - [#, ZPOPMIN zset, ZPOPMAX zset, ZMPOP 1 zset MIN, BZPOPMIN zset 0,
     BZPOPMAX zset 0, BZMPOP 0 1 zset MIN, XDEL stream 1-#, XTRIM stream MAXLEN 1,
     XACK stream group 1-#, XREADGROUP GROUP group NEW STREAMS stream 0,
-    XCLAIM stream group NEW 0 9-9,
+    XCLAIM stream group NEW 0 9-9, XDELEX stream IDS 1 1-#, XACKDEL stream group IDS 1 1-#,
     XREADGROUP GROUP group NEW COUNT 1 STREAMS stream >, XREADGROUP GROUP g# old STREAMS stream >,
     XCLAIM stream group NEW 0 1-0, XAUTOCLAIM stream group NEW 0 0,
     XCLAIM stream g# old 0 1-0 1-1 1-2 1-3 1-4 FORCE, XGROUP SETID stream group 0,

@@ -21,6 +21,28 @@ fn with_entries(len: usize) -> Client {
 }
 
 #[test]
+fn a_deletion_can_wait_for_every_group_or_acknowledge_in_all() {
+    with_entries(4).check(
+        "XGROUP CREATE s other 0
+        XREADGROUP GROUP g ana COUNT 3 STREAMS s >
+        XACKDEL s g ACKED IDS 3 1 1 4 => [:2 :-1 :-1]
+        XREADGROUP GROUP other bob COUNT 3 STREAMS s >
+        XACKDEL s other ACKED IDS 2 1 2 => [:1 :2]
+        XDELEX s ACKED IDS 2 3 4 => [:2 :2]
+        XLEN s => :3
+        XDELEX s IDS 2 2 9 => [:1 :-1]
+        XACK s g 2 => :1
+        XDELEX s DELREF IDS 1 3 => [:1]
+        XACK s g 3 => :0
+        XACK s other 3 => :0
+        XDELEX s IDS 2 4 x => -ERR Invalid stream ID specified as stream command argument
+        XDELEX s IDS 2 4 => -ERR The `numids` parameter must match the number of arguments
+        XACKDEL s absent IDS 1 4 => [:-1]
+        XLEN s => :1",
+    );
+}
+
+#[test]
 fn entries_are_added_listed_and_removed() {
     check(
         "XADD s 5-1 a 1

@@ -86,6 +86,30 @@ fn lcs_refuses_strings_that_would_take_too_long() {
 }
 
 #[test]
+fn increx_adds_within_its_bounds_and_starts_a_window_once() {
+    check(
+        "INCREX n UBOUND 2 PX 9000 ENX => [:1 :1]
+         INCREX n UBOUND 2 PX 9000 ENX => [:2 :1]
+         INCREX n UBOUND 2 PX 9000 ENX => [:2 :0]
+         PTTL n => :8997
+         INCREX n BYINT -9 LBOUND 0 SATURATE PERSIST => [:0 :-2]
+         PTTL n => :-1
+         INCREX n NX => [:0 :0]
+         INCREX absent XX => [:0 :0]
+         INCREX absent UBOUND 0 => [:0 :0]
+         EXISTS absent => :0
+         INCREX n BYINT 9223372036854775807 => [:9223372036854775807 :9223372036854775807]
+         INCREX n => [:9223372036854775807 :0]
+         INCREX n LBOUND 2 UBOUND 1 => -ERR LBOUND can't be greater than UBOUND
+         INCREX n ENX => -ERR ENX flag requires an expiration
+         INCREX n EX 0 => -ERR invalid expire time in 'increx' command
+         INCREX f BYFLOAT 2.5 UBOUND 1.5 SATURATE
+         GET f => 1.5
+         INCREX f => -ERR value is not an integer or out of range",
+    );
+}
+
+#[test]
 fn msetex_sets_all_keys_with_their_expiry_or_none() {
     check(
         "MSETEX 2 a 1 b 2 NX PX 9000 => :1

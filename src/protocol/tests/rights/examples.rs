@@ -73,7 +73,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "GEOSEARCH $g FROMLONLAT 1 1 BYRADIUS 1 m", "GEORADIUSBYMEMBER_RO $g m 1 m",
         ],
     ),
-    ("-y-y-", &["GEORADIUS $g 1 1 1 m", "GEORADIUSBYMEMBER $g STORE 1 m"]),
+    ("-y-y-", &["GEORADIUS $g 1 1 1 m", "GEORADIUSBYMEMBER $g STORE 1 m", "INCREX $a"]),
     ("-y--y", &["GEOADD $g 1 1 m", "DELIFEQ $a 1", "MSETEX 2 own:a 1 $b 2 EX 100"]),
     (
         "-y---",
@@ -130,7 +130,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "XADD $x * f v", "XDEL $x 1", "XTRIM $x MAXLEN 0", "XSETID $x 1", "XACK $x g 1",
             "XGROUP CREATE $x g 0", "XGROUP SETID $x g 0", "XGROUP CREATECONSUMER $x g c",
-            "XGROUP DELCONSUMER $x g c", "XGROUP DESTROY $x g",
+            "XGROUP DELCONSUMER $x g c", "XGROUP DESTROY $x g", "XDELEX $x IDS 1 1",
+            "XACKDEL $x g IDS 1 1",
         ],
     ),
     (
