@@ -100,5 +100,5 @@ mod tests;
 
 pub use machine::StateMachine;
 pub(crate) use scripting::lua::{limit_script_cache, script_cache_bytes};
-pub(crate) use scripting::{StopReason, library_name};
+pub(crate) use scripting::{StopReason, library_name, needs_valkey};
 pub use {read_context::ReadClock, request::encoding::DecodeError, restore_index::restore_index};

@@ -86,3 +86,12 @@ pub fn decode_dump(payload: &[u8], allowance: &mut Allowance) -> Result<Value, E
     value.validate().map_err(Error::Malformed)?;
     Ok(value)
 }
+
+/// The string with the bits of a bitmap of Redis 8.12, whose payload RESTORE does not accept.
+pub fn decode_bitmap(payload: &[u8], allowance: Allowance) -> Result<Value, Error> {
+    let mut input = Input::of_payload(payload, allowance);
+    match input.byte()? {
+        kind::BITMAP => decode::bitmap(&mut input),
+        other => Err(Error::UnknownType(other)),
+    }
+}

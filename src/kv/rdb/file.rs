@@ -9,7 +9,7 @@
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 
-use super::decode::{self, Allowance, Input};
+use super::decode::{self, Allowance, Input, Templates};
 use super::format::{CRC, Checksum, Dialect, VERSION_9, VERSION_10, VERSION_11, kind, opcode};
 use super::{Error, Record, encode};
 
@@ -43,6 +43,7 @@ pub struct Reader<R> {
     database: u64,
     key: Option<Vec<u8>>,
     next: Attributes,
+    templates: Templates,
     has_ended: bool,
 }
 
@@ -64,7 +65,7 @@ impl<R: Read> Reader<R> {
         let digits = header.strip_prefix(b"REDIS").or_else(|| header.strip_prefix(b"VALKEY"));
         let version = digits.and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
         let version = version.ok_or(Error::NotRdb)?;
-        let dialect = Dialect::of_version(version).ok_or(Error::Version(version))?;
+        let dialect = Dialect::of_file_version(version).ok_or(Error::Version(version))?;
         Ok(Reader {
             input,
             version,
@@ -73,6 +74,7 @@ impl<R: Read> Reader<R> {
             database: 0,
             key: None,
             next: Attributes::default(),
+            templates: Templates::default(),
             has_ended: false,
         })
     }
@@ -118,6 +120,10 @@ impl<R: Read> Reader<R> {
             opcode::SLOT_INFO => input.skip_lengths(3)?,
             opcode::IDLE => input.skip_lengths(1)?,
             opcode::FREQUENCY => input.skip(1)?,
+            opcode::NO_EVICTION if self.dialect == Dialect::Redis => {}
+            opcode::HASH_TEMPLATE if self.dialect == Dialect::Redis => {
+                self.templates.read_one(input)?;
+            }
             opcode::AUX => {
                 return Ok(Some(Item::Aux { name: input.string()?, value: input.string()? }));
             }
@@ -144,7 +150,8 @@ impl<R: Read> Reader<R> {
         let Attributes { expires_at_ms, has_metadata } = std::mem::take(&mut self.next);
         let database = self.database;
         self.key = Some(self.input.string()?);
-        let what = match decode::value(&mut self.input, kind, self.dialect) {
+        let format = (self.dialect, self.version);
+        let what = match decode::value_in_file(&mut self.input, kind, format, &self.templates) {
             Ok(_) if has_metadata => decode::KEY_WITH_METADATA.to_owned(),
             // Bugs in old versions left empty collections, which Redis skips too.
             Ok(value) if value.is_void() => {

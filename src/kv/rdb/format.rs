@@ -17,6 +17,9 @@ pub(super) const VERSION_12: u16 = 12;
 /// Valkey 9, which added the deadlines of fields in a form of its own.
 pub(super) const VALKEY_VERSION_80: u16 = 80;
 
+/// Before Redis 8.12, the type of a bitmap had another meaning.
+pub(super) const FIRST_VERSION_WITH_BITMAPS: u32 = 16;
+
 /// The latest deadline of a field in Redis, in the year 4199. Valkey has no such limit.
 pub const FIELD_DEADLINE_MS_MAX: u64 = (1 << 46) - 1;
 
@@ -28,9 +31,19 @@ pub enum Dialect {
 }
 
 impl Dialect {
+    /// Like [`of_version`](Self::of_version), with the versions that only a file may have.
+    pub(super) fn of_file_version(version: u32) -> Option<Dialect> {
+        match version {
+            16 | 17 => Some(Dialect::Redis),
+            81 => Some(Dialect::Valkey),
+            _ => Dialect::of_version(version),
+        }
+    }
+
     /// `None` if the version is unknown.
     pub(super) fn of_version(version: u32) -> Option<Dialect> {
         match version {
+            // These ranges are part of the log format, because RESTORE uses them.
             1..=15 => Some(Dialect::Redis),
             80 => Some(Dialect::Valkey),
             _ => None,
@@ -71,6 +84,7 @@ pub(super) mod kind {
     /// Adds the time at which a consumer was last active.
     pub const STREAM_3: u8 = 21;
     pub const VALKEY_EXPIRING_HASH: u8 = 22;
+    pub const VALKEY_PATH_HASH: u8 = 23;
     pub const EXPIRING_HASH: u8 = 24;
     pub const EXPIRING_HASH_LISTPACK: u8 = 25;
     /// Adds the state of `XADD IDMP`.
@@ -78,11 +92,20 @@ pub(super) mod kind {
     /// Adds the entries that `XNACK` has released.
     pub const STREAM_5: u8 = 27;
     pub const ARRAY: u8 = 28;
-    pub const LAST_KNOWN: u8 = ARRAY;
+    /// The values of a hash whose field names are in a template.
+    pub const TEMPLATE_HASH_LISTPACK: u8 = 30;
+    pub const TEMPLATE_HASH: u8 = 32;
+    pub const BITMAP: u8 = 33;
+    pub const EXPIRING_SET_LISTPACK: u8 = 34;
+    pub const EXPIRING_SET: u8 = 35;
+    pub const LAST_KNOWN: u8 = EXPIRING_SET;
 }
 
 /// The bytes that a file has in place of a type, for items other than keys.
 pub(super) mod opcode {
+    /// In Redis: the next key is never evicted.
+    pub const NO_EVICTION: u8 = 241;
+    pub const HASH_TEMPLATE: u8 = 242;
     /// In Redis: modules' metadata of the next key. A payload may start with it too.
     pub const KEY_METADATA: u8 = 243;
     pub const VALKEY_SLOT_IMPORT: u8 = 243;

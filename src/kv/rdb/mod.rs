@@ -4,7 +4,8 @@
 //! string that holds its packed form, and may compress any string. A payload is one value, the
 //! version of the format and a CRC-64. A file is a header, keys and opcodes, and a CRC-64.
 //!
-//! The decoders read the formats of Redis 6 to 8.8 and Valkey up to 9.1 into a plain [`Value`]. The
+//! The decoders read the files of Redis 6 to 8.12 and Valkey up to 9.2 into a plain [`Value`], and
+//! the payloads up to Redis 8.8 and Valkey 9.1. The
 //! encoders write the oldest format that holds a value, so that older servers can load it too. Only
 //! a hash whose fields expire has no format that both Redis and Valkey load. A payload then has
 //! Redis' format, and a file that of its [`Dialect`].
@@ -32,7 +33,9 @@ mod format;
 mod value;
 
 pub use decode::Allowance;
-pub use dump::{decode_dump, decode_libraries, encode_dump, encode_libraries, expanded_bytes_max};
+pub use dump::{
+    decode_bitmap, decode_dump, decode_libraries, encode_dump, encode_libraries, expanded_bytes_max,
+};
 pub use file::{Item, Reader, Writer, is_rdb};
 pub use format::{Dialect, FIELD_DEADLINE_MS_MAX};
 pub use value::{Consumer, Field, Group, Pending, Record, Stream, StreamEntry, StreamId, Value};

@@ -30,6 +30,7 @@ mod info;
 mod log;
 pub(crate) mod lua;
 pub(super) mod parse;
+mod portability;
 #[cfg(test)]
 mod tests;
 
@@ -56,6 +57,7 @@ use flags::Flags;
 use footprint::Footprint;
 pub(crate) use functions::library_name;
 use host::ScriptHost;
+pub(crate) use portability::needs_valkey;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 

@@ -94,6 +94,20 @@ OPTIONAL = [
         ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "only:released", ">"],
         ["XNACK", "only:released", "g", "FAIL", "IDS", 1, "1-1"],
     ],
+    [["SADDEX", "only:members", "PXAT", 4102444800000, "MEMBERS", 2, "a", 1]],
+    [["SADDEX", "only:long-members", "PXAT", 4102444800000, "MEMBERS", 1, LONG[1]]],
+    [["PHSET", "only:paths", "a/b", "FIELDS", 2, "f", "v", 1, 2]],
+    [["BLESS", "SET", "list:short", "NO-EVICT"]],
+    [
+        ["CONFIG", "SET", "bitmap-default-roaring", "yes"],
+        *(["SETBIT", "bitmap", it, 1] for it in (0, 9, 70_000, 70_001)),
+        ["SETBIT", "bitmap", 90_000, 0],
+    ],
+    [
+        ["HIMPORT", "PREPARE", "user", "name", "age"],
+        ["HIMPORT", "SET", "template:packed", "user", "ana", 31],
+        ["HIMPORT", "SET", "template:long", "user", LONG[1], -7],
+    ],
     [["FUNCTION", "LOAD", "#!lua name=mine\nredis.register_function('f', function() end)"]],
 ]
 
@@ -133,6 +147,17 @@ def stream_words(info):
     return words, counters
 
 
+def bitmap_bytes(call, key):
+    """A bitmap of Redis 8.12 is no string, so GET and STRLEN do not read it."""
+    found = bytearray()
+    while True:
+        at = len(found)
+        [byte] = call("BITFIELD_RO", key, "GET", "u8", f"#{at}")
+        if byte == 0 and call("BITPOS", key, 0, at, at) < 0:
+            return bytes(found)
+        found.append(byte)
+
+
 def describe(call, key):
     """One line, and a second for the counters of a stream."""
     kind, counters = call("TYPE", key).decode(), []
@@ -140,6 +165,8 @@ def describe(call, key):
         return ["unsupported"]
     if kind == "string":
         words = [call("GET", key)]
+    elif kind == "bitmap":
+        kind, words = "string", [bitmap_bytes(call, key)]
     elif kind == "list":
         words = call("LRANGE", key, 0, -1)
     elif kind == "set":

@@ -5,6 +5,9 @@ use std::fs;
 pub const NAMES: [&str; 5] =
     ["redis-6.2", "redis-7.0", "redis-8.8", "redis-8.8-cluster", "valkey-9.1"];
 
+/// `import` reads the files of these servers, but `RESTORE` does not accept their payloads.
+pub const RECENT_NAMES: [&str; 2] = ["redis-8.12", "valkey-9.2"];
+
 pub struct Fixture {
     pub name: &'static str,
     pub file: Vec<u8>,

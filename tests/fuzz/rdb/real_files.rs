@@ -7,7 +7,7 @@ use std::fs;
 use std::io::Cursor;
 use std::process::Command;
 
-use fixtures::{Fixture, NAMES};
+use fixtures::{Fixture, NAMES, RECENT_NAMES};
 use raft_server::internals::kv::rdb::{
     self, Allowance, Dialect, Error, Item, Reader, Record, Value, Writer, decode_dump, encode_dump,
 };
@@ -93,7 +93,7 @@ fn written(records: &[Record], dialect: Dialect) -> Vec<u8> {
 
 #[test]
 fn a_file_holds_what_its_server_has_shown() {
-    for Fixture { name, file, lines } in NAMES.map(Fixture::named) {
+    for Fixture { name, file, lines } in NAMES.into_iter().chain(RECENT_NAMES).map(Fixture::named) {
         let mut found = BTreeSet::new();
         for item in read_all(&file, MEMORY_BYTES_MAX).expect(name) {
             match item {

@@ -5,12 +5,14 @@
 //! | `input` | lengths and strings, and the limit on memory |
 //! | `lzf` | compressed strings |
 //! | `packed` | listpacks, ziplists and intsets |
+//! | `recent` | the encodings that only the files of recent releases have |
 //! | `stream` | streams |
 //! | `unsupported` | names and skips what a [`Value`] cannot hold |
 
 mod input;
 mod lzf;
 mod packed;
+mod recent;
 mod stream;
 mod unsupported;
 
@@ -19,6 +21,7 @@ use std::io::Read;
 pub use input::Allowance;
 pub(super) use input::Input;
 pub(super) use lzf::EXPANSION_MAX;
+pub(super) use recent::{Templates, bitmap, value_in_file};
 pub(super) use unsupported::{KEY_WITH_METADATA, skip_key_metadata, skip_module, skip_slot_import};
 
 use super::format::{Dialect, kind};
