@@ -124,6 +124,7 @@ run_external_redis() {
     external redis/differential.py --valkey
     external redis/ordering.py
     external redis/importing.py
+    external redis/following.py
     external redis/lookalikes.py
     external redis/dump.py
     external redis/ports.py

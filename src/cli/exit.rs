@@ -59,7 +59,7 @@ Exit codes:
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    code: i32,
+    pub code: i32,
     message: String,
 }
 

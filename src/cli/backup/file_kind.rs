@@ -62,6 +62,9 @@ fn wrapping(start: &[u8]) -> Option<String> {
         [0xfd, b'7', b'z', b'X', b'Z', ..] => compressed("xz"),
         [b'B', b'Z', b'h', ..] => compressed("bzip2"),
         [0x04, 0x22, 0x4d, 0x18, ..] => compressed("lz4"),
+        [b'V', b'C', b'S', ..] => "Valkey has compressed it: have Valkey save a plain file, with \
+            `CONFIG SET rdbcompression yes` and `SAVE`, or import from redis://HOST:PORT"
+            .to_owned(),
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => encoded("UTF-32"),
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => encoded("UTF-16"),
         [b'{' | b'[', 0, ..] => encoded("UTF-16LE"),

@@ -1,7 +1,7 @@
 //! A client's side of the protocol: encodes commands, and reads replies from a blocking stream.
 //!
 //! Replies in RESP2 and in the line protocol start with the same type bytes, so one parser reads
-//! both.
+//! both. It also reads the types of RESP3 that HELLO and the invalidation of keys use.
 
 use std::io::{self, BufRead, ErrorKind, Read};
 
@@ -90,13 +90,15 @@ fn read_nested(input: &mut dyn BufRead, depth_left: usize) -> io::Result<Receive
         ("-", _) => Received::Error(rest.to_owned()),
         (":", Ok(number)) => Received::Integer(number),
         ("$" | "*", Ok(-1)) => Received::Nothing,
+        ("_", _) if rest.is_empty() => Received::Nothing,
         ("$", Ok(length @ 0..)) => {
             let mut bytes = Vec::new();
             input.take(length.unsigned_abs()).read_to_end(&mut bytes)?;
             input.read_exact(&mut [0; 2])?; // CR LF
             Received::Bulk(bytes)
         }
-        ("*", Ok(count @ 0..)) if depth_left > 0 => {
+        ("*" | ">" | "%", Ok(count @ 0..)) if depth_left > 0 => {
+            let count = if kind == "%" { count.saturating_mul(2) } else { count };
             let items = (0..count).map(|_| read_nested(input, depth_left - 1));
             Received::Array(items.collect::<io::Result<_>>()?)
         }

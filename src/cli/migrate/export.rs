@@ -9,7 +9,7 @@ use crate::config::{expand_home, is_standard_stream};
 use clap::Args;
 
 use super::file::{self, FileSource, Format};
-use super::passes::{self, Policy};
+use super::passes::{self, Migration, Policy};
 use super::report::Report;
 use super::scope::ScopeArguments;
 use super::server::{Target, TargetArguments, Url};
@@ -86,7 +86,8 @@ impl ExportArguments {
         let name = if self.from.is_some() { "the backup" } else { "the cluster" };
         source.check_deletion(self.policy, name)?;
         let mut target = Target::redis(&endpoint, &mut scope, &mut report)?;
-        passes::run(&mut source, &mut target, &scope, self.policy, report)?.print(self.json)
+        let migration = Migration::new(&mut target, &scope, self.policy, report);
+        passes::run(&mut source, migration)?.print(self.json)
     }
 
     fn to_file(&self, path: &Path) -> Result<i32, Failure> {

@@ -6,6 +6,7 @@
 
 use super::contents::{Found, Key, unix_ms};
 use super::key_set::Occurrence;
+use super::ledger::Standing;
 use super::passes::Migration;
 use super::report::Remark;
 use super::source::{Caveats, Source, batches};
@@ -42,6 +43,32 @@ impl Migration<'_> {
         Ok(())
     }
 
+    /// For keys that have changed, and that the source does not have.
+    pub fn handle_lost_keys(
+        &mut self,
+        database: u64,
+        keys: &[Key],
+        is_source_complete: bool,
+    ) -> Result<(), Failure> {
+        let mut candidates = Vec::new();
+        for key in keys {
+            self.note_standing(database, key, Standing::default())?;
+            let is_created = || {
+                Ok::<_, Failure>(self.claims.get(database, key)?.is_some_and(|it| it.is_created))
+            };
+            if !self.policy.merge || is_created()? {
+                candidates.push(key.clone());
+            }
+        }
+        let mut rest = &candidates[..];
+        while !rest.is_empty() {
+            let present = self.target.read(database, rest)?;
+            let read = rest.split_off(..present.len()).expect("it has read some of these");
+            self.keep_or_delete(database, read.iter().zip(present), is_source_complete)?;
+        }
+        Ok(())
+    }
+
     fn keep_or_delete<'k>(
         &mut self,
         database: u64,
@@ -69,7 +96,10 @@ impl Migration<'_> {
             }
             let is_created = claim.is_some_and(|it| it.is_created);
             match self.reason_to_keep(&(database, key.clone()), is_created, is_source_complete) {
-                Some(why) => self.pass.extra.push(&Remark::on_key(database, key, &why))?,
+                Some(why) => {
+                    self.pass.extra.push(&Remark::on_key(database, key, &why))?;
+                    self.note_standing(database, key, Standing::LISTED)?;
+                }
                 None => deletions.push(key),
             }
         }

@@ -7,7 +7,8 @@ use crate::config::{expand_home, is_standard_stream};
 use clap::Args;
 
 use super::file::FileSource;
-use super::passes::{self, Policy};
+use super::follow;
+use super::passes::{self, Migration, Policy};
 use super::past::{PastArguments, PastSource};
 use super::report::Report;
 use super::scope::ScopeArguments;
@@ -32,6 +33,10 @@ pub struct ImportArguments {
     /// ./cluster.toml]
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
+    /// After the copy, keep copying the keys that change in Redis. Stop the writers, and then press
+    /// Ctrl-C: the command copies and verifies the rest. A second Ctrl-C ends it at once, with code 1
+    #[arg(long, conflicts_with_all = ["dry_run", "until"])]
+    follow: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -48,7 +53,7 @@ pub struct ImportArguments {
 }
 
 pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
-    let ImportArguments { source, addresses, json, scope, policy, past, redis, connection } =
+    let ImportArguments { source, addresses, follow, json, scope, policy, past, redis, connection } =
         arguments;
     let url = Url::in_argument(source)?;
     let path = || expand_home(Path::new(source)).map_err(Failure::usage);
@@ -56,6 +61,9 @@ pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
     let mut scope = scope.scope(url.as_ref().and_then(|url| url.database))?;
     if url.is_none() {
         redis.check_unused()?;
+        if *follow {
+            return Err(Failure::usage("--follow is for a URL, not for a file"));
+        }
     }
     if (redis.reads_stdin() || is_standard_stream(Path::new(source))) && connection.reads_stdin() {
         return Err(Failure::usage("only one argument can be -, which is standard input"));
@@ -63,7 +71,15 @@ pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
     let cluster = connection.target(addresses, "an ADDRESS")?;
     let mut report = Report::default();
     let mut source: Box<dyn Source> = match url {
-        Some(url) => Box::new(ServerSource::open(&redis.endpoint(url)?, &mut scope, &mut report)?),
+        Some(url) => {
+            let mut server = ServerSource::open(redis.endpoint(url)?, &mut scope, &mut report)?;
+            if *follow {
+                let mut target = Target::cluster(cluster.addresses, cluster.connector)?;
+                let migration = Migration::new(&mut target, &scope, *policy, report);
+                return follow::run(&mut server, migration)?.print(*json);
+            }
+            Box::new(server)
+        }
         None if past.until.is_some() => {
             let file = cluster.file.map(Ok).or_else(|| connection.named_file()).transpose()?;
             Box::new(PastSource::open(&path()?, past, file.as_ref())?)
@@ -78,5 +94,6 @@ pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
     if past.until.is_some() && !policy.replace {
         target.never_overwrite();
     }
-    passes::run(&mut *source, &mut target, &scope, past.adjust(*policy), report)?.print(*json)
+    let migration = Migration::new(&mut target, &scope, past.adjust(*policy), report);
+    passes::run(&mut *source, migration)?.print(*json)
 }

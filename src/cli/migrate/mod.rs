@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `import`, `export` | the two commands |
 //! | `passes`, `extra` | compare both sides and correct the target, until nothing differs |
+//! | `follow`, `ledger` | passes over only the keys that change, and their results so far |
 //! | `libraries` | copies function libraries |
 //! | `claim` | which keys of the target a run may change without being asked to |
 //! | `scope` | which keys take part |
@@ -29,8 +30,10 @@ pub mod export;
 mod extra;
 mod fields;
 mod file;
+mod follow;
 pub mod import;
 mod key_set;
+mod ledger;
 mod libraries;
 mod passes;
 mod past;

@@ -13,6 +13,7 @@ use super::claim::{Claim, Claims};
 use super::contents::{Contents, Found, Key, unix_ms};
 use super::fields;
 use super::key_set::KeySet;
+use super::ledger::{Ledger, Standing};
 use super::libraries;
 use super::report::{Progress, Remark, Report};
 use super::scope::Scope;
@@ -22,7 +23,7 @@ use super::spooled::List;
 use crate::cli::exit::Failure;
 use crate::kv::rdb::Value;
 
-const PASSES_MAX: u32 = 4;
+pub const PASSES_MAX: u32 = 4;
 
 const CHANGED_IN_TARGET: &str = "another client has changed it during this run";
 const EVICTED: &str = "keys were evicted during this run: raise maxmemory, and run again";
@@ -67,68 +68,52 @@ pub struct Migration<'a> {
     /// The keys that the target has refused, with its errors.
     pub refused: HashMap<(u64, Key), String>,
     pub pass: Pass,
+    /// With `--follow`.
+    pub ledger: Option<Ledger>,
 }
 
 #[derive(Default)]
 pub struct Pass {
-    is_first: bool,
+    pub is_first: bool,
     /// It writes nothing, and lists what still differs.
     pub is_last: bool,
     pub writes: usize,
     /// The target has evicted keys since the run began.
-    follows_eviction: bool,
+    pub follows_eviction: bool,
     /// Every key that the source has.
     pub keys: KeySet,
     pub extra: List<Remark>,
-    not_copied: List<Remark>,
+    pub not_copied: List<Remark>,
     /// The keys that are equal, by type.
-    equal: BTreeMap<&'static str, u64>,
-    expired: u64,
+    pub equal: BTreeMap<&'static str, u64>,
+    pub expired: u64,
     /// The databases that the target cannot hold: how many keys each has, and why.
-    skipped: BTreeMap<u64, (usize, String)>,
+    pub skipped: BTreeMap<u64, (usize, String)>,
 }
 
 impl Pass {
-    fn record(&mut self, database: u64, key: &[u8], outcome: &Outcome) -> Result<(), Failure> {
-        self.keys.insert(database, key)?;
-        let reason = match outcome {
-            Outcome::Equal(kind, shortcoming) => {
-                *self.equal.entry(kind).or_default() += 1;
-                *shortcoming
-            }
-            Outcome::Listed(reason) => Some(reason.as_str()),
-            Outcome::Written => None,
-        };
-        self.not_copied.extend(reason.map(|it| Remark::on_key(database, key, it)))
+    /// Passes count from 1.
+    pub fn numbered(number: u32) -> Pass {
+        Pass { is_first: number == 1, is_last: number == PASSES_MAX, ..Pass::default() }
     }
 }
 
-/// Copies, verifies, and adds the result to `report`.
-pub fn run(
-    source: &mut dyn Source,
-    target: &mut Target,
-    scope: &Scope,
-    policy: Policy,
-    report: Report,
-) -> Result<Report, Failure> {
-    let (claims, created, refused, pass) = Default::default();
-    let mut migration = Migration { target, scope, policy, report, claims, created, refused, pass };
-    let (mut number, mut follows_clean_pass) = (1, false);
+/// Copies, verifies, and adds the result to the migration's report.
+pub fn run(source: &mut dyn Source, mut migration: Migration<'_>) -> Result<Report, Failure> {
+    let mut number = 1;
+    let mut follows_clean_pass = false;
     loop {
-        let mut caveats = migration.run_pass(source, number)?;
+        let mut caveats = migration.run_pass(source, Pass::numbered(number))?;
         let is_clean = migration.pass.writes == 0 && !caveats.has_changed;
         // A key that changed after its comparison shows only in the next pass.
         let needs_confirmation = caveats.may_have_changed && !follows_clean_pass;
-        let is_done = if is_clean { !needs_confirmation } else { policy.dry_run };
+        let is_done = if is_clean { !needs_confirmation } else { migration.policy.dry_run };
         if is_done || number == PASSES_MAX {
             caveats.has_changed |= needs_confirmation;
-            if !scope.has_pattern() {
-                let Migration { target, report, .. } = &mut migration;
-                libraries::copy(source.libraries()?, target, policy, report)?;
-            }
-            return migration.finish(caveats);
+            return migration.finish(source, caveats);
         }
-        (number, follows_clean_pass) = (number + 1, is_clean);
+        number += 1;
+        follows_clean_pass = is_clean;
     }
 }
 
@@ -147,13 +132,33 @@ fn ignore_expired_fields(wanted: &mut Found, present: &mut Found, is_stored: boo
     }
 }
 
-impl Migration<'_> {
-    fn run_pass(&mut self, source: &mut dyn Source, number: u32) -> Result<Caveats, Failure> {
-        let is_last = number == PASSES_MAX || self.policy.dry_run;
+impl<'a> Migration<'a> {
+    pub fn new(
+        target: &'a mut Target,
+        scope: &'a Scope,
+        policy: Policy,
+        report: Report,
+    ) -> Migration<'a> {
+        Migration {
+            target,
+            scope,
+            policy,
+            report,
+            claims: Claims::default(),
+            created: KeySet::default(),
+            refused: HashMap::new(),
+            pass: Pass::default(),
+            ledger: None,
+        }
+    }
+
+    /// Runs `pass` over all keys.
+    pub fn run_pass(&mut self, source: &mut dyn Source, pass: Pass) -> Result<Caveats, Failure> {
+        let is_last = pass.is_last || self.policy.dry_run;
         let follows_eviction = self.target.has_evicted()?;
-        self.pass = Pass { is_first: number == 1, is_last, follows_eviction, ..Pass::default() };
+        self.pass = Pass { is_last, follows_eviction, ..pass };
         let mut progress =
-            Progress::start(if number == 1 && !is_last { "copying" } else { "verifying" });
+            Progress::start(if self.pass.is_first && !is_last { "copying" } else { "verifying" });
         let mut caveats = source.scan(self.scope, &mut |batch| {
             progress.advance(&batch);
             self.synchronize(batch)
@@ -164,7 +169,7 @@ impl Migration<'_> {
         Ok(caveats)
     }
 
-    fn synchronize(&mut self, batch: Batch<'_>) -> Result<(), Failure> {
+    pub fn synchronize(&mut self, batch: Batch<'_>) -> Result<(), Failure> {
         let Batch { database, mut keys, read, is_stored, .. } = batch;
         if let Some(reason) = self.target.refuses_database(database)? {
             self.pass.skipped.entry(database).or_insert((0, reason)).0 += keys.len();
@@ -195,12 +200,35 @@ impl Migration<'_> {
                         outcome
                     }
                 };
-                self.pass.record(database, key, &outcome)?;
+                self.record(database, key, &outcome)?;
             }
             self.write(database, &changes)?;
             keys = &keys[wanted.len()..];
         }
         Ok(())
+    }
+
+    fn record(&mut self, database: u64, key: &[u8], outcome: &Outcome) -> Result<(), Failure> {
+        self.pass.keys.insert(database, key)?;
+        let (equal_type, reason) = match outcome {
+            Outcome::Equal(kind, shortcoming) => (Some(*kind), *shortcoming),
+            Outcome::Listed(reason) => (None, Some(reason.as_str())),
+            Outcome::Written => (None, None),
+        };
+        if let Some(kind) = equal_type {
+            *self.pass.equal.entry(kind).or_default() += 1;
+        }
+        self.note_standing(database, key, Standing { equal_type, is_listed: reason.is_some() })?;
+        self.pass.not_copied.extend(reason.map(|it| Remark::on_key(database, key, it)))
+    }
+
+    pub fn note_standing(
+        &mut self,
+        database: u64,
+        key: &[u8],
+        standing: Standing,
+    ) -> Result<(), Failure> {
+        self.ledger.iter_mut().try_for_each(|ledger| ledger.record(database, key, standing))
     }
 
     /// Decides on a key, and stores its new claim.
@@ -283,12 +311,17 @@ impl Migration<'_> {
         self.pass.writes += changes.len();
         for (key, error) in self.target.write(database, changes)? {
             self.refused.insert((database, key.to_vec()), error);
+            self.note_standing(database, key, Standing::LISTED)?;
         }
         Ok(())
     }
 
-    fn finish(self, mut caveats: Caveats) -> Result<Report, Failure> {
-        let Migration { mut report, pass, .. } = self;
+    /// Copies the libraries, and reports the last pass.
+    pub fn finish(self, source: &mut dyn Source, mut caveats: Caveats) -> Result<Report, Failure> {
+        let Migration { target, scope, policy, mut report, pass, .. } = self;
+        if !scope.has_pattern() {
+            libraries::copy(source.libraries()?, target, policy, &mut report)?;
+        }
         assert_eq!(pass.writes, 0, "the reported pass has written nothing");
         if caveats.has_changed {
             caveats.doubt(STILL_WRITTEN);

@@ -42,6 +42,7 @@ impl ScopeArguments {
     }
 }
 
+#[derive(Clone)]
 pub struct Scope {
     pub database: Option<u64>,
     pattern: Option<Pattern>,
@@ -52,8 +53,12 @@ pub struct Scope {
 
 impl Scope {
     pub fn contains(&self, database: u64, key: &[u8]) -> bool {
-        self.database.is_none_or(|only| only == database)
-            && self.pattern.as_ref().is_none_or(|pattern| pattern.matches(key))
+        self.database.is_none_or(|only| only == database) && self.contains_name(key)
+    }
+
+    /// Whether the key is within the scope in some database.
+    pub fn contains_name(&self, key: &[u8]) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| pattern.matches(key))
             && self.slots.as_ref().is_none_or(|slots| slots.0[usize::from(hash_slot(key))])
     }
 

@@ -832,6 +832,17 @@ class Libraries(unittest.TestCase):
         with servers.redis("--dir", directory) as port:
             self.assertEqual(servers.Client(port).call("FCALL", "f", 0), (":", 1))
 
+    def test_a_library_that_only_valkey_loads_is_not_exported_for_redis(self):
+        self.ours.call("FUNCTION", "LOAD", (self.CODE % 1).replace("redis.", "server."))
+        file = self.cluster.config.parent / "dump.rdb"
+        code, report, message = run(self.cluster, "export", "--to", file)
+        self.assertEqual(code, 12, message)
+        self.assertIn("mine", str(report))
+        file.unlink()
+        self.copy("export", "--to", file, "--format", "valkey")
+        with servers.redis("--dir", file.parent, program=current.valkey_server()) as port:
+            self.assertEqual(servers.Client(port).call("FCALL", "f", 0), (":", 1))
+
     def test_each_restores_the_payload_of_the_other(self):
         for source, target in [(self.redis, self.ours), (self.ours, self.redis)]:
             target.call("FUNCTION", "FLUSH")

@@ -5,6 +5,7 @@ Each is a real Redis behind a relay that replaces some commands.
 """
 
 import contextlib
+import re
 import socket
 import threading
 import unittest
@@ -117,6 +118,31 @@ class Lookalikes(unittest.TestCase):
         self.theirs.call("HSET", "lasting", "a", 1)
         code, report = self.import_with(replace)
         self.assertEqual((code, report["keys"], keys_in(report["not_copied"])), (12, 3, ["tags"]))
+
+    def test_a_set_whose_members_expire_is_listed(self):
+        def replace(name, *words):
+            if name != "SPEXPIRETIME":
+                return None
+            if not words:
+                return ("PEXPIRETIME",)
+            times = ("4102444800000" if it == "b" else "-1" for it in words[3:])
+            return reply("{" + ",".join(times) + "}")
+
+        self.theirs.call("SADD", "lasting", "a")
+        code, report = self.import_with(replace)
+        self.assertEqual((code, report["keys"], keys_in(report["not_copied"])), (12, 2, ["tags"]))
+        self.assertEqual(self.ours.call("EXISTS", "tags"), (":", 0))
+
+    def test_a_release_after_the_known_ones_is_copied_but_not_verified(self):
+        info = self.theirs.call("INFO")[1].decode()
+        info = re.sub(r"redis_version:.*\r", "redis_version:9.0.0\r", info)
+
+        def replace(name, *words):
+            return ("ECHO", info) if name == "INFO" else None
+
+        code, report = self.import_with(replace)
+        self.assertEqual((code, report["keys"]), (12, 2))
+        self.assertIn("Redis 9.0.0", str(report))
 
 
 if __name__ == "__main__":

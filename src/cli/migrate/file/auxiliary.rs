@@ -2,7 +2,7 @@
 //! servers also keep data there, because Redis skips the fields that it does not know.
 
 /// They describe the file, the server that wrote it, or that server's replication and caches.
-const DESCRIPTIONS: [&[u8]; 11] = [
+const DESCRIPTIONS: [&[u8]; 12] = [
     b"redis-ver",
     b"valkey-ver",
     b"df-ver",
@@ -14,6 +14,7 @@ const DESCRIPTIONS: [&[u8]; 11] = [
     b"mvcc-tstamp",
     b"shard-count",
     b"lua",
+    b"lp-backlen-fixed",
 ];
 
 #[derive(PartialEq)]

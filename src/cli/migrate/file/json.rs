@@ -123,10 +123,8 @@ pub fn parse(text: &[u8]) -> Result<Item, String> {
     let Line { database, key: Bytes(key), kind, expires_at_ms, value: IgnoredAny } =
         match line(text) {
             Ok(line) => line,
-            Err(_)
-                if text.starts_with(b"{")
-                    && let Ok(LibraryLine { library }) = serde_json::from_slice(text) =>
-            {
+            Err(error) if error.starts_with("unknown field `library`") => {
+                let LibraryLine { library } = from_slice(text)?;
                 return Ok(Item::Library(library.0));
             }
             Err(error) => return Err(error),
@@ -150,6 +148,10 @@ pub fn parse(text: &[u8]) -> Result<Item, String> {
 }
 
 fn line<V: DeserializeOwned>(text: &[u8]) -> Result<Line<V>, String> {
+    from_slice(text)
+}
+
+fn from_slice<T: DeserializeOwned>(text: &[u8]) -> Result<T, String> {
     serde_json::from_slice(text).map_err(|error| {
         let (text, line, column) = (error.to_string(), error.line(), error.column());
         let what = text.rsplit_once(" at line ").map_or(&text[..], |(what, _)| what);
@@ -380,6 +382,18 @@ mod tests {
         for (fields, expected) in lines {
             let error = parse(format!(r#"{{"key":"k",{fields}}}"#).as_bytes()).expect_err(fields);
             assert!(error.contains(expected), "{fields}: {error}");
+        }
+    }
+
+    #[test]
+    fn the_error_for_a_library_names_its_cause() {
+        for (line, expected) in [
+            (r#"{"library":"code",}"#, "trailing comma"),
+            (r#"{"library":"code","name":"mine"}"#, "unknown field `name`"),
+            (r#"{"library":7}"#, "expected a string"),
+        ] {
+            let error = parse(line.as_bytes()).expect_err(line);
+            assert!(error.contains(expected), "{line}: {error}");
         }
     }
 

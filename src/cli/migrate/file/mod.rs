@@ -18,6 +18,7 @@ mod source;
 use std::io::{self, BufWriter, Write};
 
 use crate::kv::rdb::{self, Dialect, Item, Record, Value};
+use crate::kv::{library_name, needs_valkey};
 use clap::ValueEnum;
 
 use super::contents::Contents;
@@ -114,6 +115,9 @@ fn encode(
         let mut record = match record? {
             Item::Record(record) => record,
             Item::Library(code) => {
+                if dialect == Dialect::Redis && needs_valkey(&code) {
+                    report.not_checked.push(&refused_by_redis(&code))?;
+                }
                 writer.write_library(&code).map_err(failed)?;
                 continue;
             }
@@ -142,6 +146,15 @@ fn encode(
         );
     }
     writer.finish().map(drop).map_err(failed)
+}
+
+fn refused_by_redis(library: &[u8]) -> Remark {
+    let name = library_name(library).unwrap_or_default();
+    Remark::new(&format!(
+        "Redis refuses the whole file, because the library {} calls `server` instead of `redis`. \
+         Change that, or leave the libraries out with --match '*'. For Valkey, add --format valkey",
+        name.escape_ascii()
+    ))
 }
 
 /// No migration copies the time at which a consumer last received an entry. In an RDB file it would

@@ -320,6 +320,10 @@ fn check_contents(
                 saved_unix_s = String::from_utf8_lossy(&value).parse().ok();
                 continue;
             }
+            // A shard of Redis names the slots that it is importing. Usually there are none.
+            Item::Aux { name, value } if name == b"cluster-asm-task" && value.is_empty() => {
+                continue;
+            }
             Item::Aux { mut name, .. } if Meaning::of(&name) == Meaning::Unknown => {
                 name.truncate(FIELD_NAME_BYTES_MAX);
                 if unknown_fields.len() < UNKNOWN_FIELDS_MAX {

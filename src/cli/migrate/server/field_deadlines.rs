@@ -1,4 +1,4 @@
-//! Reads the deadlines of hash fields, after the fields themselves.
+//! Reads the deadlines of the fields of hashes and the members of sets, after those themselves.
 
 use std::mem;
 
@@ -17,19 +17,46 @@ const FIELD_BYTES: usize = 128;
 
 const NO_FIELD: i64 = -2;
 
-/// One HPEXPIRETIME, for some fields of the key at `position`.
+const EXPIRING_MEMBERS: &str = "a set whose members expire is not supported";
+
+/// One command, for some fields or members of the key at `position`.
 struct Query<'a> {
     position: usize,
-    fields: &'a [(Vec<u8>, Vec<u8>)],
+    names: Vec<&'a [u8]>,
 }
 
-fn field_bytes((name, _): &(Vec<u8>, Vec<u8>)) -> usize {
+fn name_bytes(name: &&[u8]) -> usize {
     FIELD_BYTES + name.len()
+}
+
+/// Marks the sets that have a member with a deadline. A copy would keep that member for ever.
+pub fn refuse_expiring_sets(
+    link: &mut Link,
+    keys: &[Key],
+    all: &mut [Found],
+) -> Result<(), Interruption> {
+    let all_times = request(link, [b"SPEXPIRETIME", b"MEMBERS"], keys, all, |value| match value {
+        Value::Set(members) => members.iter().map(Vec::as_slice).collect(),
+        _ => Vec::new(),
+    })?;
+    for (found, times) in all.iter_mut().zip(all_times) {
+        match times {
+            Err(error) => *found = Found::Unreadable(error),
+            Ok(times) if times.iter().any(|ms| *ms >= 0) => {
+                *found = Found::Unreadable(EXPIRING_MEMBERS.to_owned());
+            }
+            Ok(_) => {}
+        }
+    }
+    Ok(())
 }
 
 /// Adds the deadlines to each hash. A field that has expired since it was read is left out.
 pub fn add(link: &mut Link, keys: &[Key], all: &mut [Found]) -> Result<(), Interruption> {
-    let all_times = request(link, keys, all)?;
+    let all_times = request(link, [b"HPEXPIRETIME", b"FIELDS"], keys, all, |value| match value {
+        Value::Hash(fields) => fields.iter().map(|(name, _)| name.as_slice()).collect(),
+        _ => Vec::new(),
+    })?;
     for (found, times) in all.iter_mut().zip(all_times) {
         match (times, &mut *found) {
             (Err(error), _) => *found = Found::Unreadable(error),
@@ -53,28 +80,32 @@ fn set_deadlines(contents: &mut Contents, times: Vec<i64>) {
     contents.value.limit_field_deadlines();
 }
 
-/// For each key, the number that the server gives for each field, or its error.
+/// For each key, the number that the server gives for each of its `names`, or its error.
 fn request(
     link: &mut Link,
+    [command, keyword]: [&[u8]; 2],
     keys: &[Key],
     all: &[Found],
+    names: fn(&Value) -> Vec<&[u8]>,
 ) -> Result<Vec<Result<Vec<i64>, String>>, Interruption> {
-    let (mut queries, mut all_times) = (Vec::new(), vec![Ok(Vec::new()); all.len()]);
+    let mut queries = Vec::new();
+    let mut all_times = vec![Ok(Vec::new()); all.len()];
     for (position, found) in all.iter().enumerate() {
-        if let Found::Key(Contents { value: Value::Hash(fields), .. }) = found {
-            queries.extend(parts(fields, field_bytes).map(|fields| Query { position, fields }));
+        if let Found::Key(Contents { value, .. }) = found {
+            let names = names(value);
+            let query = |names: &[_]| Query { position, names: names.to_vec() };
+            queries.extend(parts(&names, name_bytes).map(query));
         }
     }
-    for part in parts(&queries, |it| it.fields.iter().map(field_bytes).sum()) {
+    for part in parts(&queries, |query| query.names.iter().map(name_bytes).sum()) {
         let mut pipeline = Pipeline::default();
-        for Query { position, fields } in part {
-            let count = fields.len().to_string();
-            let head: [&[u8]; 4] = [b"HPEXPIRETIME", &keys[*position], b"FIELDS", count.as_bytes()];
-            let names = fields.iter().map(|(name, _)| &name[..]);
-            pipeline.push(&Vec::from_iter(head.into_iter().chain(names)));
+        for Query { position, names } in part {
+            let count = names.len().to_string();
+            let head = [command, &keys[*position], keyword, count.as_bytes()];
+            pipeline.push(&[&head[..], names].concat());
         }
         for (query, reply) in part.iter().zip(link.exchange(&pipeline)?) {
-            match (&mut all_times[query.position], times_in(reply, query.fields.len())) {
+            match (&mut all_times[query.position], times_in(reply, query.names.len())) {
                 (Ok(times), Ok(more)) => times.extend(more),
                 (times, Err(error)) => *times = Err(error),
                 (Err(_), Ok(_)) => {}

@@ -80,6 +80,8 @@ pub struct Features {
     pub has_field_deadlines: bool,
     /// Members and fields can expire, as in KeyDB.
     pub has_member_deadlines: bool,
+    /// The members of a set can expire, as from Redis 8.12 on.
+    pub has_set_deadlines: bool,
 }
 
 pub struct Link {
@@ -88,11 +90,13 @@ pub struct Link {
     pub features: Features,
     database: u64,
     /// The server accepts SELECT, but has only one set of keys, which counts as database 0.
-    ignores_select: bool,
+    pub ignores_select: bool,
     /// If set, the memory that further replies may take in total.
     pub reply_bytes_left: Option<usize>,
     /// How many keys to read at once, judging by the size of the last ones.
     pub batch_keys: usize,
+    /// The connection has ended, or the server has been unavailable.
+    pub has_failed: bool,
 }
 
 impl Link {
@@ -125,6 +129,7 @@ impl Link {
             ignores_select: false,
             reply_bytes_left: None,
             batch_keys: BATCH_KEYS,
+            has_failed: false,
         }
     }
 
@@ -133,6 +138,7 @@ impl Link {
     pub fn detect_features(&mut self) -> Result<(), Interruption> {
         self.features.is_before_7 = !self.knows(b"PEXPIRETIME")?;
         self.features.has_member_deadlines = self.knows(b"EXPIREMEMBER")?;
+        self.features.has_set_deadlines = self.knows(b"SPEXPIRETIME")?;
         self.detect_field_deadlines()
     }
 
@@ -176,15 +182,23 @@ impl Link {
         if replies.len() < pipeline.commands {
             return Err(Interruption::TooLarge);
         }
-        let mut errors = replies.iter().filter_map(Received::error);
-        match errors.find(|error| {
-            matches!(ErrorKind::of(error), ErrorKind::Unavailable | ErrorKind::Unknown)
-        }) {
-            Some(error) => {
-                Err(Interruption::Unavailable(format!("{} replied {error:?}", self.address)))
-            }
-            None => Ok(replies),
+        replies.iter().try_for_each(|reply| self.check_available(reply))?;
+        Ok(replies)
+    }
+
+    /// For a link on which the server also sends messages that are no replies.
+    pub fn next_reply(&mut self) -> Result<Received, Interruption> {
+        let reply = resp::read(&mut self.stream).map_err(|error| self.interruption(&error))?;
+        self.check_available(&reply).map(|()| reply)
+    }
+
+    fn check_available(&mut self, reply: &Received) -> Result<(), Interruption> {
+        let Some(error) = reply.error() else { return Ok(()) };
+        if !matches!(ErrorKind::of(error), ErrorKind::Unavailable | ErrorKind::Unknown) {
+            return Ok(());
         }
+        self.has_failed = true;
+        Err(Interruption::Unavailable(format!("{} replied {error:?}", self.address)))
     }
 
     pub fn call(&mut self, words: &[&[u8]]) -> Result<Received, Interruption> {
@@ -227,7 +241,8 @@ impl Link {
         }
     }
 
-    fn interruption(&self, error: &io::Error) -> Interruption {
+    fn interruption(&mut self, error: &io::Error) -> Interruption {
+        self.has_failed = true;
         let address = &self.address;
         match error.kind() {
             _ if Rejection::is_denial(error) => Interruption::Denied(format!("{address} {error}")),

@@ -8,10 +8,12 @@
 //! | `source`, `target` | the two roles |
 //! | `survey` | what a server says about itself: its health, databases, hash slots and key names |
 //! | `read`, `stream`, `field_deadlines`, `leases` | reads keys |
+//! | `changes` | the names of the keys that change |
 //! | `write`, `commands` | writes keys |
 //! | `endpoint`, `url` | the options for a Redis, and the login |
 //! | `link` | pipelined RESP |
 
+mod changes;
 mod commands;
 mod endpoint;
 mod field_deadlines;
@@ -25,8 +27,9 @@ mod target;
 mod url;
 mod write;
 
+pub use changes::CommandCounts;
 pub use endpoint::{SourceArguments, TargetArguments};
 pub use source::ServerSource;
 pub use target::Target;
 pub use url::Url;
-pub use write::Change;
+pub use write::{Change, is_temporary};

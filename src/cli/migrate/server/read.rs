@@ -1,7 +1,7 @@
 //! Reads keys from Redis or from the cluster.
 
 use crate::cli::client::resp::Received;
-use crate::kv::rdb::Value;
+use crate::kv::rdb::{Allowance, Value, decode_bitmap};
 
 use super::field_deadlines;
 use super::link::{Interruption, Link, Pipeline, page, pairs, parse, strings};
@@ -77,9 +77,42 @@ impl Described<'_> {
         Ok(())
     }
 
+    /// The bitmaps of Redis 8.12 are no strings, and GET refuses them.
+    fn fill_bitmap(self, link: &mut Link) -> Result<(), Interruption> {
+        match link.call(&[b"DUMP", self.key])? {
+            Received::Bulk(payload) => match decode_bitmap(&payload, Allowance::new(usize::MAX)) {
+                Ok(string) => {
+                    // A short payload can stand for a long string.
+                    if let (Value::String(bytes), Some(left)) =
+                        (&string, &mut link.reply_bytes_left)
+                    {
+                        *left = left.checked_sub(bytes.len()).ok_or(Interruption::TooLarge)?;
+                    }
+                    self.set(link, string);
+                }
+                Err(error) => *self.found = Found::Unreadable(error.to_string()),
+            },
+            Received::Error(error) => *self.found = Found::Unreadable(error),
+            _ => {}
+        }
+        Ok(())
+    }
+
     fn set(self, link: &Link, value: Value) {
         let contents = Contents::new(value, self.expires_at_ms);
         *self.found = Found::Key(Contents { is_before_7: link.features.is_before_7, ..contents });
+    }
+}
+
+/// A stream without its entries. `None` if the key is none, or cannot be read.
+pub fn stream_outline(link: &mut Link, key: &[u8]) -> Result<Option<Contents>, Interruption> {
+    match stream::read_outline(link, key) {
+        Ok(stream) => {
+            let contents = Contents::new(Value::Stream(stream), None);
+            Ok(Some(Contents { is_before_7: link.features.is_before_7, ..contents }))
+        }
+        Err(Unread::Refused(_)) => Ok(None),
+        Err(Unread::Interrupted(interruption)) => Err(interruption),
     }
 }
 
@@ -112,6 +145,9 @@ fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
         match described {
             Ok(None) => {}
             Ok(Some((name, expires_at_ms))) => match TYPES.iter().find(|it| it.name == name) {
+                None if name == "bitmap" => {
+                    Described { key, expires_at_ms, found }.fill_bitmap(link)?
+                }
                 None if name != "stream" => {
                     let name = name.escape_default();
                     *found = Found::Unreadable(format!("type {name} is not supported"));
@@ -149,6 +185,9 @@ fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
     check_lengths(link, keys, lengths, &mut all)?;
     if link.features.has_field_deadlines {
         field_deadlines::add(link, keys, &mut all)?;
+    }
+    if link.features.has_set_deadlines {
+        field_deadlines::refuse_expiring_sets(link, keys, &mut all)?;
     }
     if link.features.has_member_deadlines {
         find_member_deadlines(link, keys, &mut all)?;

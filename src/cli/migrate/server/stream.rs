@@ -21,10 +21,29 @@ pub enum Unread {
 /// A stream may change while it is read. In this order, what is read later covers what was read
 /// before, so the result can be written all the same.
 pub fn read(link: &mut Link, key: &[u8]) -> Result<Stream, Unread> {
-    let groups = items(call(link, &[b"XINFO", b"GROUPS", key])?).into_iter().map(Fields::of);
-    let groups = groups.map(|it| read_group(link, key, &it)).collect::<Result<_, _>>()?;
+    let groups = read_groups(link, key)?;
     let entries = read_pages(link, &[b"XRANGE", key], &[b"COUNT"])?.into_iter();
     let entries: Vec<_> = entries.map(|(id, it)| StreamEntry { id, fields: pairs(it) }).collect();
+    add_counters(link, key, entries, groups)
+}
+
+/// Like [`read`], but leaves out the entries.
+pub fn read_outline(link: &mut Link, key: &[u8]) -> Result<Stream, Unread> {
+    let groups = read_groups(link, key)?;
+    add_counters(link, key, Vec::new(), groups)
+}
+
+fn read_groups(link: &mut Link, key: &[u8]) -> Result<Vec<Group>, Unread> {
+    let groups = items(call(link, &[b"XINFO", b"GROUPS", key])?).into_iter().map(Fields::of);
+    groups.map(|group| read_group(link, key, &group)).collect()
+}
+
+fn add_counters(
+    link: &mut Link,
+    key: &[u8],
+    entries: Vec<StreamEntry>,
+    groups: Vec<Group>,
+) -> Result<Stream, Unread> {
     let info = Fields::of(call(link, &[b"XINFO", b"STREAM", key])?);
     Ok(Stream {
         last_id: info.parse("last-generated-id").unwrap_or_default(),

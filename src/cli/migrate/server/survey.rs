@@ -24,6 +24,14 @@ const PROBED_DATABASES_MAX: u64 = 1024;
 /// A primary pings its replicas every 10 s by default.
 const SILENT_SECONDS_MAX: u64 = 30;
 
+/// The field of INFO that has a product's version, and the newest release whose data is known. A
+/// Valkey or a raft-server also has a `redis_version`, so that comes last.
+const KNOWN_RELEASES: [(&str, &str, &str); 3] = [
+    ("raft_server_version", "raft-server", env!("CARGO_PKG_VERSION")),
+    ("valkey_version", "Valkey", "9.2"),
+    ("redis_version", "Redis", "8.12"),
+];
+
 /// The fields of INFO. If that is refused, the few that HELLO has too.
 pub struct Info {
     fields: BTreeMap<String, String>,
@@ -38,9 +46,14 @@ impl Info {
         let fields = fields.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let mut info = Info { fields, has_keyspace: text.contains("# Keyspace") };
         if info.get("role").is_none() {
+            let mut version_field = "redis_version";
             for (name, value) in pairs(strings(link.call(&[b"HELLO", b"2"])?)) {
+                if name == b"server" && value == b"valkey" {
+                    version_field = "valkey_version";
+                }
                 let (name, value) = match &name[..] {
                     b"role" => ("role", String::from_utf8_lossy(&value).into_owned()),
+                    b"version" => (version_field, String::from_utf8_lossy(&value).into_owned()),
                     b"mode" => ("cluster_enabled", u8::from(value == b"cluster").to_string()),
                     _ => continue,
                 };
@@ -56,6 +69,23 @@ impl Info {
 
     pub fn number(&self, name: &str) -> Option<u64> {
         self.get(name)?.parse().ok()
+    }
+
+    /// A newer release may have added to a known type what its usual commands do not show, as Redis
+    /// has done twice with deadlines. Returns a remark on such a server.
+    pub fn unknown_release(&self) -> Option<String> {
+        let (version, product, known) = KNOWN_RELEASES
+            .iter()
+            .find_map(|(field, product, known)| Some((self.get(field)?, product, known)))?;
+        let release = |text: &str| -> Vec<u64> {
+            text.split('.').take(2).map(|number| number.parse().unwrap_or(0)).collect()
+        };
+        (release(version) > release(known)).then(|| {
+            format!(
+                "whether the keys have properties that this command does not know: the source is \
+                 {product} {version}, and the newest known release is {known}. All else is compared"
+            )
+        })
     }
 
     pub fn is_replica(&self) -> bool {
@@ -232,6 +262,17 @@ fn is_unlisted(link: &mut Link, database: u64, keys: u64) -> Result<bool, Interr
     Ok(listed.contains(&0) && !listed.contains(&database) && size(link)? > 0)
 }
 
+/// Those of the [`databases`] that have keys.
+pub fn databases_in_use(
+    link: &mut Link,
+    info: &Info,
+    scope: &Scope,
+    caveats: &mut Caveats,
+) -> Result<Vec<u64>, Interruption> {
+    let sizes = databases(link, info, scope, caveats)?.into_iter();
+    Ok(sizes.filter(|(_, keys)| *keys > 0).map(|(database, _)| database).collect())
+}
+
 fn size(link: &mut Link) -> Result<u64, Interruption> {
     match link.require(&[b"DBSIZE"])? {
         Received::Integer(keys @ 0..) => Ok(keys.unsigned_abs()),
@@ -313,6 +354,22 @@ pub fn libraries(link: &mut Link) -> Result<Libraries, Interruption> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_release_after_the_known_ones_gets_a_remark() {
+        for (fields, is_unknown) in [
+            (&[("redis_version", "8.12.7")][..], false),
+            (&[("redis_version", "8.9.0")], false),
+            (&[("redis_version", "8.14.0")], true),
+            (&[("redis_version", "7.2.4"), ("valkey_version", "9.2.2")], false),
+            (&[("redis_version", "7.2.4"), ("valkey_version", "10.0.0")], true),
+            (&[("redis_version", "7.4.0"), ("raft_server_version", "99.0.0")], true),
+        ] {
+            let owned = fields.iter().map(|(name, value)| (name.to_string(), value.to_string()));
+            let info = Info { fields: owned.collect(), has_keyspace: true };
+            assert_eq!(info.unknown_release().is_some(), is_unknown, "{fields:?}");
+        }
+    }
 
     #[test]
     fn a_shard_has_the_slots_of_its_primary_unless_some_are_moving() {

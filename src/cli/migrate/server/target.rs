@@ -2,20 +2,21 @@
 //!
 //! If a server of the cluster fails, the work continues on another. A Redis has no other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cli::client::{Connector, Rejection};
 use crate::config::limits::DATABASES;
 
+use super::changes::Changes;
 use super::endpoint::Endpoint;
 use super::link::{Interruption, Link};
 use super::read;
 use super::survey::{self, Info, Scan, Sharding};
-use super::write::{Change, Writer};
+use super::write::{Change, Writer, is_temporary};
 use crate::cli::exit::{DENIED, FAILED, Failure};
-use crate::cli::migrate::contents::{Found, Key};
+use crate::cli::migrate::contents::{Contents, Found, Key};
 use crate::cli::migrate::key_set::{KeySet, Occurrence};
 use crate::cli::migrate::libraries::Libraries;
 use crate::cli::migrate::report::Report;
@@ -33,6 +34,8 @@ pub struct Target {
     writer: Writer,
     /// How many keys a Redis had evicted before this run.
     evicted_keys: Option<u64>,
+    /// Present from [`watch`](Self::watch) on.
+    changes: Option<Changes>,
 }
 
 enum Connection {
@@ -44,7 +47,7 @@ impl Target {
     pub fn cluster(mut addresses: Vec<String>, connector: Connector) -> Result<Target, Failure> {
         let link = Some(open_any(&mut addresses, &connector)?);
         let connection = Connection::Cluster { addresses, connector, link };
-        Ok(Target { connection, writer: Writer::new(false), evicted_keys: None })
+        Ok(Target { connection, writer: Writer::new(false), evicted_keys: None, changes: None })
     }
 
     /// Narrows the scope if the Redis is one shard.
@@ -74,7 +77,7 @@ impl Target {
         }
         let writer = Writer::new(sharding != Sharding::Standalone);
         let evicted_keys = info.number("evicted_keys");
-        Ok(Target { connection: Connection::Redis(link), writer, evicted_keys })
+        Ok(Target { connection: Connection::Redis(link), writer, evicted_keys, changes: None })
     }
 
     pub fn has_evicted(&mut self) -> Result<bool, Failure> {
@@ -108,7 +111,53 @@ impl Target {
 
     /// Reads one or more of the first keys.
     pub fn read(&mut self, database: u64, keys: &[Key]) -> Result<Vec<Found>, Failure> {
+        self.changes.iter_mut().for_each(Changes::read_if_due);
         self.connection.retrying(|link| link.select(database).and_then(|()| read::keys(link, keys)))
+    }
+
+    pub fn stream_outline(
+        &mut self,
+        database: u64,
+        key: &[u8],
+    ) -> Result<Option<Contents>, Failure> {
+        self.connection.retrying(|link| {
+            link.select(database)?;
+            read::stream_outline(link, key)
+        })
+    }
+
+    /// Those within the scope that have keys.
+    pub fn databases(&mut self, scope: &Scope) -> Result<Vec<u64>, Failure> {
+        if let Some(only) = scope.database
+            && self.refuses_database(only)?.is_some()
+        {
+            return Ok(Vec::new());
+        }
+        self.connection.retrying(|link| {
+            let info = Info::read(link)?;
+            survey::databases_in_use(link, &info, scope, &mut Caveats::default())
+        })
+    }
+
+    /// Collects the names of the cluster's keys that change from now on, whoever changes them.
+    pub fn watch(&mut self, scope: &Scope) -> Result<(), Failure> {
+        self.changes = None;
+        // The link that has just worked becomes the one for the changes.
+        self.connection.retrying(|link| link.require(&[b"DBSIZE"]))?;
+        let Connection::Cluster { link, .. } = &mut self.connection else {
+            unreachable!("only an import follows its source")
+        };
+        self.changes = Some(Changes::start(link.take().expect("it has just been used"), scope)?);
+        Ok(())
+    }
+
+    pub fn stop_watching(&mut self) {
+        self.changes = None;
+    }
+
+    /// See [`Changes::take`].
+    pub fn take_changes(&mut self) -> Result<HashSet<Key>, String> {
+        self.changes.as_mut().expect("it is being watched").take()
     }
 
     /// Returns the keys that the target has refused, with its errors.
@@ -182,7 +231,7 @@ fn list(
         *counts.entry(database).or_default() += u64::from(occurrence != Occurrence::Repeated);
         let is_extra = occurrence == Occurrence::OnlyHere
             && scope.contains(database, key)
-            && !Writer::is_temporary(key);
+            && !is_temporary(key);
         if is_extra { keys.push(&(database, key.to_vec())) } else { Ok(()) }
     })?;
     for size in sizes {

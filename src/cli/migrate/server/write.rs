@@ -65,12 +65,6 @@ impl Writer {
         Writer { is_shard, never_overwrites: false, abandoned: Vec::new() }
     }
 
-    /// Whether this run or another has made the key. It is no part of the target's data.
-    pub fn is_temporary(key: &[u8]) -> bool {
-        let digits = key.strip_prefix(TEMPORARY_PREFIX.as_bytes()).unwrap_or_default();
-        digits.len() == TEMPORARY_DIGITS && digits.iter().all(u8::is_ascii_hexdigit)
-    }
-
     /// Returns the keys that the server has refused, with its errors.
     pub fn write<'a>(
         &mut self,
@@ -157,6 +151,12 @@ impl Writer {
             }
         }
     }
+}
+
+/// Whether this run or another has made the key. It is no part of the target's data.
+pub fn is_temporary(key: &[u8]) -> bool {
+    let digits = key.strip_prefix(TEMPORARY_PREFIX.as_bytes()).unwrap_or_default();
+    digits.len() == TEMPORARY_DIGITS && digits.iter().all(u8::is_ascii_hexdigit)
 }
 
 /// Splits the items into runs of at most `PART_BYTES`. A larger item is alone.
