@@ -20,7 +20,7 @@ use super::ledger::Ledger;
 use super::passes::{Migration, PASSES_MAX, Pass};
 use super::report::Report;
 use super::server::{CommandCounts, ServerSource, is_temporary};
-use super::source::{Batch, Caveats, Source, batches};
+use super::source::{Batch, Caveats, batches};
 use super::spooled::List;
 use crate::cli::exit::{FAILED, Failure};
 use crate::cli::output;
@@ -48,6 +48,10 @@ struct Follower<'a> {
     skipped: BTreeMap<u64, (usize, String)>,
     /// As of the start of the last full pass.
     counts: CommandCounts,
+    /// Since then, the source has executed a command that changes a stream without naming it.
+    has_unnamed_stream_changes: bool,
+    /// The source could not be relied on at the start or the end of the last full pass.
+    was_in_doubt: bool,
 }
 
 /// Why following has ended.
@@ -67,6 +71,8 @@ pub fn run(source: &mut ServerSource, migration: Migration<'_>) -> Result<Report
         caveats: Caveats::default(),
         skipped: BTreeMap::new(),
         counts: CommandCounts::default(),
+        has_unnamed_stream_changes: false,
+        was_in_doubt: false,
     };
     // Nothing is written unless both sides can report their changes.
     follower.watch_both().map_err(|failure| {
@@ -141,13 +147,10 @@ impl Follower<'_> {
         }
         self.full_pass()?;
         let mut progress = Progress::start();
-        if !self.is_stopping() {
-            output::note(READY);
-        }
         while !self.is_stopping() {
             let start = Instant::now();
             let names = match self.changed_names()? {
-                Ok((names, _)) => names,
+                Ok(names) => names,
                 Err(why) => return Ok(Ending::Gap(why)),
             };
             self.migration.pass = Pass::default();
@@ -165,7 +168,10 @@ impl Follower<'_> {
         self.watch_both()?;
         self.migration.ledger = Some(Ledger::default());
         self.migration.refused.clear();
+        self.has_unnamed_stream_changes = false;
+        self.was_in_doubt = self.is_in_doubt()?;
         self.caveats = self.migration.run_pass(self.source, Pass::numbered(2))?;
+        self.was_in_doubt |= self.is_in_doubt()?;
         self.skipped = std::mem::take(&mut self.migration.pass.skipped);
         let pass = &self.migration.pass;
         let remarks = pass.not_copied.len() + pass.extra.len() + self.skipped.len() as u64;
@@ -181,11 +187,11 @@ impl Follower<'_> {
 
     fn last_rounds(&mut self) -> Result<Ending, Failure> {
         for number in 1.. {
-            let (names, counts) = match self.changed_names()? {
-                Ok(changes) => changes,
+            let names = match self.changed_names()? {
+                Ok(names) => names,
                 Err(why) => return Ok(Ending::Gap(why)),
             };
-            let doubtful = self.doubtful_keys(counts.of_streams != self.counts.of_streams)?;
+            let doubtful = self.doubtful_keys()?;
             self.migration.pass = Pass { is_last: number == PASSES_MAX, ..Pass::default() };
             let mut caveats = self.compare_names(&names)?;
             for chunk in doubtful.chunks() {
@@ -204,29 +210,39 @@ impl Follower<'_> {
     }
 
     /// The keys that either side has named since the last call. The inner error is a gap.
-    fn changed_names(&mut self) -> Result<Result<(HashSet<Key>, CommandCounts), String>, Failure> {
+    fn changed_names(&mut self) -> Result<Result<HashSet<Key>, String>, Failure> {
         let counts = self.source.command_counts()?;
         if counts.swaps != self.counts.swaps {
             return Ok(Err("the source has swapped two databases".to_owned()));
         }
-        let both = self.source.take_changes().and_then(|mut names| {
+        self.has_unnamed_stream_changes |= counts.of_streams != self.counts.of_streams;
+        if self.was_in_doubt && !self.is_in_doubt()? {
+            return Ok(Err("the source can now be relied on".to_owned()));
+        }
+        Ok(self.source.take_changes().and_then(|mut names| {
             names.extend(self.migration.target.take_changes()?);
             names.retain(|name| !is_temporary(name));
             Ok(names)
-        });
-        Ok(both.map(|names| (names, counts)))
+        }))
+    }
+
+    /// Whether the source is, for example, a replica that is not in sync.
+    fn is_in_doubt(&mut self) -> Result<bool, Failure> {
+        let mut caveats = Caveats::default();
+        self.source.examine(&mut caveats)?;
+        Ok(!caveats.doubts.is_empty())
     }
 
     /// The keys that the report must list unless they have become equal, and the streams that have
     /// changed without being named.
-    fn doubtful_keys(&mut self, checks_streams: bool) -> Result<List<(u64, Key)>, Failure> {
+    fn doubtful_keys(&mut self) -> Result<List<(u64, Key)>, Failure> {
         let Migration { ledger, target, .. } = &mut self.migration;
         let ledger = ledger.as_ref().expect("a full pass has created it");
         ledger.select(|database, key, standing| {
             if standing.is_listed {
                 return Ok(true);
             }
-            if !standing.is_stream() || !checks_streams {
+            if !standing.is_stream() || !self.has_unnamed_stream_changes {
                 return Ok(false);
             }
             let wanted = self.source.stream_outline(database, key)?;
@@ -249,6 +265,7 @@ impl Follower<'_> {
         let scope = self.migration.scope;
         let mut databases =
             BTreeSet::from_iter(self.source.databases(&info, scope, &mut caveats)?);
+        self.skipped.retain(|database, _| databases.contains(database));
         databases.extend(self.migration.target.databases(scope)?);
         // The last key of a database may be gone from both sides.
         databases.extend(self.migration.ledger.iter().flat_map(|it| it.databases.clone()));
@@ -275,7 +292,7 @@ impl Follower<'_> {
         for batch in batches(keys) {
             let mut present = Vec::new();
             let mut absent = Vec::new();
-            for (key, exists) in batch.iter().zip(self.source.has_gained(database, batch)?) {
+            for (key, exists) in batch.iter().zip(self.source.may_have(database, batch)?) {
                 if exists { present.push(key.clone()) } else { absent.push(key.clone()) }
             }
             if !present.is_empty() {
@@ -302,22 +319,34 @@ struct Progress {
     /// The start of the round before the last. A change has waited at most since then.
     previous_start: Instant,
     lag_max: Duration,
+    /// The keys of the last two rounds, while they still work off the changes that were made during
+    /// the full pass. Stopping the writers then would mean a long pause.
+    backlog: Option<[usize; 2]>,
 }
 
 impl Progress {
     fn start() -> Progress {
         let now = Instant::now();
-        Progress { shown_at: now, keys: 0, previous_start: now, lag_max: Duration::ZERO }
+        let backlog = Some([usize::MAX; 2]);
+        Progress { shown_at: now, keys: 0, previous_start: now, lag_max: Duration::ZERO, backlog }
     }
 
     fn round_ended(&mut self, start: Instant, keys: usize) {
+        if let Some([older, previous]) = self.backlog.take() {
+            // A round verifies what the previous one has written, so it need not have fewer keys.
+            if start.elapsed() < ROUND_INTERVAL || keys >= older {
+                output::note(READY);
+            } else {
+                self.backlog = Some([previous, keys]);
+            }
+        }
         self.keys += keys;
         self.lag_max = self.lag_max.max(self.previous_start.elapsed());
         self.previous_start = start;
         if self.shown_at.elapsed() >= PROGRESS_INTERVAL {
             let lag_s = self.lag_max.as_secs_f64();
             output::note(&format!("following: {} keys compared, {lag_s:.1} s behind", self.keys));
-            *self = Progress { previous_start: start, ..Progress::start() };
+            *self = Progress { previous_start: start, backlog: self.backlog, ..Progress::start() };
         }
     }
 }

@@ -34,7 +34,7 @@ pub struct ImportArguments {
     #[arg(value_name = "ADDRESS")]
     addresses: Vec<String>,
     /// After the copy, keep copying the keys that change in Redis. Stop the writers, and then press
-    /// Ctrl-C: the command copies and verifies the rest. A second Ctrl-C ends it at once, with code 1
+    /// Ctrl-C: the command copies and verifies the rest. A second Ctrl-C ends it with code 1
     #[arg(long, conflicts_with_all = ["dry_run", "until"])]
     follow: bool,
     /// Print JSON
@@ -53,7 +53,7 @@ pub struct ImportArguments {
 }
 
 pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
-    let ImportArguments { source, addresses, follow, json, scope, policy, past, redis, connection } =
+    let ImportArguments { source, addresses, json, scope, policy, past, redis, connection, .. } =
         arguments;
     let url = Url::in_argument(source)?;
     let path = || expand_home(Path::new(source)).map_err(Failure::usage);
@@ -61,7 +61,7 @@ pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
     let mut scope = scope.scope(url.as_ref().and_then(|url| url.database))?;
     if url.is_none() {
         redis.check_unused()?;
-        if *follow {
+        if arguments.follow {
             return Err(Failure::usage("--follow is for a URL, not for a file"));
         }
     }
@@ -73,7 +73,7 @@ pub fn run(arguments: &ImportArguments) -> Result<i32, Failure> {
     let mut source: Box<dyn Source> = match url {
         Some(url) => {
             let mut server = ServerSource::open(redis.endpoint(url)?, &mut scope, &mut report)?;
-            if *follow {
+            if arguments.follow {
                 let mut target = Target::cluster(cluster.addresses, cluster.connector)?;
                 let migration = Migration::new(&mut target, &scope, *policy, report);
                 return follow::run(&mut server, migration)?.print(*json);

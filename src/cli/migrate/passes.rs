@@ -312,8 +312,19 @@ impl<'a> Migration<'a> {
         for (key, error) in self.target.write(database, changes)? {
             self.refused.insert((database, key.to_vec()), error);
             self.note_standing(database, key, Standing::LISTED)?;
+            self.claim_what_remains(database, key)?;
         }
         Ok(())
+    }
+
+    /// After a refused write the target has what it had before, and no other client is to blame.
+    fn claim_what_remains(&mut self, database: u64, key: &[u8]) -> Result<(), Failure> {
+        let Some(Claim { is_created, .. }) = self.claims.get(database, key)? else { return Ok(()) };
+        let claim = match self.target.read(database, &[key.to_vec()])?.pop() {
+            Some(Found::Key(present)) => Some(Claim::new(&present, is_created)),
+            _ => None,
+        };
+        self.claims.set(database, key, claim)
     }
 
     /// Copies the libraries, and reports the last pass.

@@ -104,7 +104,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
     "XDELEX" "key [KEEPREF|DELREF|ACKED] IDS numids id [id ...]", at_least(4),
         Shrink(deletion::delete),
         [Write Stream Fast] [At(0): Write] + DeletesEntries + RemovesNamed,
-        "deletes the entries; for each, 1 if deleted, 2 if a group needs it, -1 if absent",
+        "deletes the entries; for each, 1 if deleted, 2 if still needed, -1 if absent",
         help: &[
             "KEEPREF, the default, leaves a deleted entry pending. DELREF acknowledges it in all",
             "groups. ACKED deletes only an entry that every group has read and acknowledged.",

@@ -181,6 +181,20 @@ class FollowRedis(unittest.TestCase):
         self.assertEqual((code, keys_in(report["not_copied"])), (12, ["a"]))
         self.assertEqual(self.target.call("GET", "a"), ("$", b"ours"))
 
+    def test_a_key_that_the_user_may_not_read_is_listed_and_is_not_deleted(self):
+        self.target.call("SET", "b", 2)
+        self.source.call("ACL", "SETUSER", "default", "resetkeys", "~a")
+        code, report = self.follow("--delete").finish()
+        self.assertEqual((code, keys_in(report["not_copied"])), (12, ["b"]))
+        self.assertEqual(self.target.call("GET", "b"), ("$", b"2"))
+
+    def test_what_could_not_be_copied_for_a_while_is_copied_in_the_end(self):
+        follower = self.follow()
+        self.source.pipeline([("SETRANGE", "a", 70 << 20, "x"), ("SET", "b", "next")])
+        wait_for("it is copied", lambda: self.target.call("GET", "b") == ("$", b"next"))
+        self.source.call("SET", "a", "short")
+        self.assert_verified(follower)
+
     def test_a_second_signal_ends_it_while_the_source_does_not_answer(self):
         follower = self.follow()
         self.source.call("CLIENT", "PAUSE", 60_000)
@@ -211,6 +225,21 @@ class FollowRedis(unittest.TestCase):
 
 class FollowValkey(FollowRedis):
     program = staticmethod(current.valkey_server)
+
+
+class FollowCluster(unittest.TestCase):
+    def test_nothing_is_deleted_while_the_source_may_hide_keys(self):
+        with servers.Cluster(1) as old, servers.Cluster(1) as new:
+            source, target = servers.Client(old.ports[0]), servers.Client(new.ports[0])
+            source.call("SET", "a", 1)
+            source.call("ACL", "SETUSER", "ana", "on", ">secret", "+@all", "~a")
+            url = f"redis://ana:secret@127.0.0.1:{old.ports[0]}"
+            with Follower(url, new, "--delete") as follower:
+                follower.wait_for_note(READY)
+                source.call("SET", "hidden", 1)
+                target.call("SET", "hidden", 1)
+                self.assertEqual(follower.finish()[0], 12)
+            self.assertEqual(target.call("GET", "hidden"), ("$", b"1"))
 
 
 if __name__ == "__main__":

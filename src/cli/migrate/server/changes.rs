@@ -37,6 +37,11 @@ pub struct Changes {
 impl Changes {
     /// It keeps only the names that match the scope's pattern, but counts all.
     pub fn start(mut link: Link, scope: &Scope) -> Result<Changes, Interruption> {
+        // `read` relies on DBSIZE, and the user may lack database 0.
+        if let Some(database) = scope.database {
+            link.try_select(database)?;
+        }
+        link.require(&[b"DBSIZE"])?;
         link.require(&[b"HELLO", b"3"])?;
         link.require(&[b"CLIENT", b"TRACKING", b"ON", b"BCAST"])?;
         Ok(Changes {
@@ -124,8 +129,8 @@ pub struct CommandCounts {
 }
 
 /// Those commands of streams that only read, or whose changes are always reported.
-const HARMLESS_STREAM_COMMANDS: [&str; 7] =
-    ["xadd", "xinfo", "xlen", "xpending", "xrange", "xread", "xrevrange"];
+const HARMLESS_STREAM_COMMANDS: [&str; 9] =
+    ["xadd", "xdel", "xinfo", "xlen", "xpending", "xrange", "xread", "xrevrange", "xtrim"];
 
 impl CommandCounts {
     pub fn read(link: &mut Link) -> Result<CommandCounts, Interruption> {

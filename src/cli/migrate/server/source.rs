@@ -27,6 +27,14 @@ pub struct ServerSource {
     leases: leases::Leases,
 }
 
+#[derive(Clone, Copy, PartialEq)]
+enum Presence {
+    Absent,
+    /// The user may not read a key of this name.
+    Denied,
+    Present,
+}
+
 impl ServerSource {
     /// Narrows the scope if the server is one shard.
     pub fn open(
@@ -124,6 +132,26 @@ impl ServerSource {
         Ok(read::stream_outline(&mut self.link, key)?)
     }
 
+    /// For each key, whether the server may have it. It may have any that its user cannot read.
+    pub fn may_have(&mut self, database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {
+        Ok(self.presence(database, keys)?.iter().map(|it| *it != Presence::Absent).collect())
+    }
+
+    fn presence(&mut self, database: u64, keys: &[Key]) -> Result<Vec<Presence>, Failure> {
+        if self.link.try_select(database)?.is_some() {
+            // The scan has found this database missing.
+            return Ok(vec![Presence::Absent; keys.len()]);
+        }
+        let mut pipeline = Pipeline::default();
+        keys.iter().for_each(|key| pipeline.push(&[b"TYPE", key]));
+        let presence = |reply: &Received| match reply {
+            Received::Text(name) if name == "none" => Presence::Absent,
+            Received::Error(error) if error.starts_with("NOPERM") => Presence::Denied,
+            _ => Presence::Present,
+        };
+        Ok(self.link.exchange(&pipeline)?.iter().map(presence).collect())
+    }
+
     /// An upper bound on how many keys have been created or deleted since [`watch`](Self::watch).
     fn count_changes(&mut self) -> u64 {
         self.changes.as_mut().map_or(0, Changes::count)
@@ -162,7 +190,7 @@ impl Source for ServerSource {
                     visit(Batch { database, keys_expected, keys, is_stored: false, read })?;
                 }
             }
-            // A scan may miss the keys that come and go meanwhile. If those are named, none is lost.
+            // A scan may miss keys that come and go meanwhile. If those are named, none is lost.
             let known = listed.len() + self.count_changes();
             let size = (database, keys_expected);
             caveats.doubts.extend(survey::hidden_keys(
@@ -172,6 +200,9 @@ impl Source for ServerSource {
                 size,
                 known,
             )?);
+            if self.changes.is_some() {
+                caveats.doubts.extend(survey::unnamed_keys(&mut self.link, scope, database)?);
+            }
         }
         let after = self.examine(&mut caveats)?;
         let [first, last] = [&before, &after].map(|it| it.change_marker());
@@ -192,16 +223,7 @@ impl Source for ServerSource {
     }
 
     fn has_gained(&mut self, database: u64, keys: &[Key]) -> Result<Vec<bool>, Failure> {
-        if self.link.try_select(database)?.is_some() {
-            // The scan has found this database missing.
-            return Ok(vec![false; keys.len()]);
-        }
-        let mut pipeline = Pipeline::default();
-        keys.iter().for_each(|key| pipeline.push(&[b"TYPE", key]));
-        let replies = self.link.exchange(&pipeline)?;
-        let is_absent = |it: &Received| matches!(it, Received::Text(name) if name == "none");
         // The scan has listed even the keys that the user may not read.
-        let is_denied = |it: &Received| it.error().is_some_and(|it| it.starts_with("NOPERM"));
-        Ok(replies.iter().map(|reply| !is_absent(reply) && !is_denied(reply)).collect())
+        Ok(self.presence(database, keys)?.iter().map(|it| *it == Presence::Present).collect())
     }
 }

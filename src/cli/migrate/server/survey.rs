@@ -332,6 +332,24 @@ pub fn hidden_keys(
     Ok(Some(Remark::on_database(database, &text)))
 }
 
+/// A raft-server neither lists the keys that the user may not read, nor names them when they
+/// change. While keys change, no count shows whether there are any. Returns a doubt if there
+/// may be.
+pub fn unnamed_keys(
+    link: &mut Link,
+    scope: &Scope,
+    database: u64,
+) -> Result<Option<Remark>, Interruption> {
+    link.select(database)?;
+    let reply = link.call(&[b"PREFIX", scope.prefix().unwrap_or_default(), b"LIMIT", b"1"])?;
+    let is_denied = reply.error().is_some_and(|error| error.starts_with("NOPERM"));
+    let text = format!(
+        "{} may hide keys: let its user read all keys, or choose readable ones with --match",
+        link.address
+    );
+    Ok(is_denied.then(|| Remark::on_database(database, &text)))
+}
+
 pub fn libraries(link: &mut Link) -> Result<Libraries, Interruption> {
     let reply = link.call(&[b"FUNCTION", b"LIST", b"WITHCODE"])?;
     if let Some(error) = reply.error() {

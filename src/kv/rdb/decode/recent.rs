@@ -3,7 +3,7 @@
 //! Only files have them. What `RESTORE` accepts is part of the log format, and does not include
 //! them.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::io::Read;
 
 use roaring::RoaringTreemap;
@@ -20,7 +20,7 @@ const WRONG_TEMPLATE: &str = "a hash does not match its template";
 
 /// The field names that many hashes of a file share, by their id.
 #[derive(Default)]
-pub(in crate::kv::rdb) struct Templates(HashMap<u64, Vec<Vec<u8>>>);
+pub(in crate::kv::rdb) struct Templates(BTreeMap<u64, Vec<Vec<u8>>>);
 
 impl Templates {
     pub(in crate::kv::rdb) fn read_one<R: Read>(
@@ -84,7 +84,7 @@ fn packed_template_hash<R: Read>(
     Ok(Value::Hash(fields))
 }
 
-/// A length in bytes, and the offsets of the set bits. The result is the string that has those bits.
+/// A length in bytes, and the offsets of the set bits. The result is a string with those bits.
 pub(in crate::kv::rdb) fn bitmap<R: Read>(input: &mut Input<R>) -> Result<Value, Error> {
     let length_bytes = input.length()?;
     let offsets = RoaringTreemap::deserialize_from(&input.string()?[..]);

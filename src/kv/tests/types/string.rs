@@ -91,7 +91,7 @@ fn increx_adds_within_its_bounds_and_starts_a_window_once() {
         "INCREX n UBOUND 2 PX 9000 ENX => [:1 :1]
          INCREX n UBOUND 2 PX 9000 ENX => [:2 :1]
          INCREX n UBOUND 2 PX 9000 ENX => [:2 :0]
-         PTTL n => :8997
+         PTTL n => :8998
          INCREX n BYINT -9 LBOUND 0 SATURATE PERSIST => [:0 :-2]
          PTTL n => :-1
          INCREX n NX => [:0 :0]
@@ -105,7 +105,7 @@ fn increx_adds_within_its_bounds_and_starts_a_window_once() {
          INCREX n EX 0 => -ERR invalid expire time in 'increx' command
          INCREX f BYFLOAT 2.5 UBOUND 1.5 SATURATE
          GET f => 1.5
-         INCREX f => -ERR value is not an integer or out of range",
+         INCREX f => -NotInteger",
     );
 }
 

@@ -46,7 +46,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         "-y---",
         &[
             "SET $a 1 GET", "SET $a 1 IFEQ 1", "SET $a 1 IFVER 1", "INCR $a", "DECR $a",
-            "INCRBY $a 2", "DECRBY $a 2", "GETSET $a 1", "GETDEL $a", "GETEX $a",
+            "INCRBY $a 2", "DECRBY $a 2", "GETSET $a 1", "GETDEL $a", "GETEX $a", "INCREX $a",
             "GETEX $a PERSIST", "CAS $a 1 2", "DELEX $a IFEQ 1", "RENAME $a own:b",
             "RENAME own:a $b", "RENAMENX $a own:b", "RENAMENX own:a $b", "COPY $a own:b",
             "COPY own:a $b", "EVAL <script> 1 $a x", "EVALSHA <name> 1 $a x",
@@ -73,7 +73,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "GEOSEARCH $g FROMLONLAT 1 1 BYRADIUS 1 m", "GEORADIUSBYMEMBER_RO $g m 1 m",
         ],
     ),
-    ("-y-y-", &["GEORADIUS $g 1 1 1 m", "GEORADIUSBYMEMBER $g STORE 1 m", "INCREX $a"]),
+    ("-y-y-", &["GEORADIUS $g 1 1 1 m", "GEORADIUSBYMEMBER $g STORE 1 m"]),
     ("-y--y", &["GEOADD $g 1 1 m", "DELIFEQ $a 1", "MSETEX 2 own:a 1 $b 2 EX 100"]),
     (
         "-y---",
