@@ -169,5 +169,15 @@ fn refusal(catalog: &mut Catalog, request: Request, reason: &str) -> Failure {
             lines.push(format!("  `{}`", command(catalog, at, range.last.id.last, request)));
         }
     }
+    // The commands above have --until, with which nothing else would say this.
+    if reason == SEVERAL_HISTORIES
+        && let Ok(Some(other)) = Reach::recorded(request.path, request.cluster)
+        && catalog.histories.iter().all(|it| other.is_beyond(&it.cluster_id, it.end))
+    {
+        lines.push(format!(
+            "None of these is the latest state: {other}. Restore on the host of place {} instead",
+            other.place
+        ));
+    }
     Failure::new(code, lines.join("\n  "))
 }

@@ -118,7 +118,7 @@ pub fn stop_gracefully(
         let deadline = Instant::now() + KEEPING_TIMEOUT;
         shutdown.wait_until(|| !(hooks.must_keep_clients)() || Instant::now() > deadline)?;
         shutdown.transfer_leadership(hooks.start_transfer)?;
-        shutdown.wait_until(|| !server.read(|it| it.gateway().are_writes_paused()))?;
+        shutdown.wait_until(|| !server.read(|it| it.gateway().has_paused_writes()))?;
         let deadline = Instant::now() + LEAVING_TIMEOUT;
         shutdown.wait_until(|| !(hooks.send_clients_away)() || Instant::now() > deadline)?;
         shutdown.drain(clients, hooks.pass_on_output)?;

@@ -164,6 +164,12 @@ impl Session {
         (!pushes.is_empty()).then_some((pushes, protocol))
     }
 
+    /// Whether it has subscribed to one of the two events that announce a new master.
+    pub(crate) fn hears_of_new_master(&self) -> bool {
+        let channels: [&[u8]; 2] = [b"+switch-master", b"+slave"];
+        channels.iter().any(|channel| self.sentinel_pushes(channel, b"").is_some())
+    }
+
     /// Whether the current user has the right to all subscriptions. If not, close the connection.
     pub fn may_keep_subscriptions(&self) -> bool {
         self.subscriptions.iter().all(|(kind, name)| {

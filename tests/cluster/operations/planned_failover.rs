@@ -13,12 +13,17 @@ fn send(connection: &mut Connection, request: &str) {
     connection.send(&Protocol::Resp.encode(request));
 }
 
+fn subscribe(cluster: &Cluster, id: usize) -> Connection {
+    let mut subscriber = Connection::open(&cluster.address(id));
+    assert_eq!(subscriber.request("SUBSCRIBE +switch-master")[1], "+subscribe");
+    subscriber
+}
+
 /// Pushes numbers at the leader. When a sentinel announces another master, it closes the connection
 /// as go-redis does. Returns the number of acknowledged pushes, each of which had its own reply.
 fn push_until_switch(cluster: &Cluster, key: &str, move_leader: impl FnOnce(usize)) -> usize {
     let (leader, sentinel) = (cluster.leader(), cluster.follower());
-    let mut subscriber = Connection::open(&cluster.address(sentinel));
-    assert_eq!(subscriber.request("SUBSCRIBE +switch-master")[1], "+subscribe");
+    let mut subscriber = subscribe(cluster, sentinel);
     let mut writer = Connection::open(&cluster.address(leader));
     let socket = writer.socket().try_clone().expect("a descriptor");
     thread::scope(|scope| {
@@ -75,6 +80,7 @@ fn a_write_that_is_unanswered_at_the_announcement_is_not_executed() {
 fn a_client_that_stays_or_that_never_waits_loses_nothing() {
     let cluster = Cluster::start_with_stable_leader(3);
     let address = cluster.address(cluster.leader());
+    let _subscriber = subscribe(&cluster, cluster.leader());
     let is_done = AtomicBool::new(false);
     let (stayed, left) = thread::scope(|scope| {
         let stop = StopOnDrop(&is_done);
@@ -110,9 +116,24 @@ fn a_client_that_stays_or_that_never_waits_loses_nothing() {
 }
 
 #[test]
+fn without_a_subscriber_a_client_that_writes_and_leaves_loses_nothing() {
+    let cluster = Cluster::start_with_stable_leader(3);
+    let address = cluster.address(cluster.leader());
+    let mut clients = Vec::from_iter((0..40).map(|_| Connection::open(&address)));
+    clients.iter_mut().for_each(|client| assert_eq!(client.call("PING"), "+PONG"));
+    assert!(Connection::open(&address).call("RAFT TRANSFER").starts_with('+'));
+    for mut client in clients {
+        send(&mut client, "RPUSH left job");
+        drop(client);
+        thread::sleep(Duration::from_millis(10));
+    }
+    wait_for("all pushes", LEADER_TIMEOUT, || (length(&cluster, "left") == ":40").then_some(()));
+}
+
+#[test]
 fn only_a_change_without_a_transfer_counts_as_unplanned() {
     let cluster = Cluster::prepare(3);
-    cluster.set("raft", "election_ms = [3000, 6000]");
+    cluster.set("raft", "election_ms = [3000, 4000]");
     cluster.enable_http();
     cluster.start_all();
     let unplanned = |id| cluster.metrics(id).get("unplanned_leader_changes_total");

@@ -107,7 +107,9 @@ def adapt_to_cluster(files):
 def adapt_to_defaults(files):
     files["ioredis-detector.js"] = files["ioredis.js"]
     addresses = [("127.0.0.1", port) for port in [7301, 7302, 7303]]
-    files["connect.py"] = f'import redis\nclient = redis.Sentinel({addresses}).master_for("mymaster")'
+    files["connect.py"] = (
+        f'import redis\nclient = redis.Sentinel({addresses}).master_for("mymaster")'
+    )
     servers = "[7301, 7302, 7303].map((port) => ({ host: '127.0.0.1', port }))"
     files["ioredis.js"] = f"""return new (require('ioredis'))({{
         name: 'mymaster', sentinels: {servers},

@@ -1,7 +1,8 @@
 """The mode `planned`: counts what each client notices of the operations that an operator plans.
 
 The clients write often, with their default options. No write may be lost or executed twice, and
-only a restart may cause an error.
+only a restart may cause an error. ioredis also runs with `failoverDetector`, with which it leaves
+by itself, and aborts a transaction that was held back.
 """
 
 import time
@@ -16,6 +17,8 @@ ROLLING_RESTARTS = 2
 # Longer than a client takes to find the new master.
 SETTLING_S = 1.5
 START_S_MAX = 120
+FIGURES = ["writes", "errors", "aborted", "lost", "doubled"]
+ABORTED = " error: AbortError: Command aborted due to connection close"
 
 
 def sentinel_failovers(cluster):
@@ -54,9 +57,12 @@ def count(cluster, writer):
     """The acknowledged writes, the errors, and the lost and the doubled writes so far."""
     acknowledged = set(writer.numbers["ok"])
     stored = Counter(map(int, cluster.call(1, "LRANGE", writer.key, 0, -1)))
+    log = writer.log.read_text()
+    aborted = log.count(ABORTED) if writer.name == "ioredis-detector" else 0
     return Counter(
         writes=len(acknowledged),
-        errors=writer.log.read_text().count(" error: "),
+        errors=log.count(" error: ") - aborted,
+        aborted=aborted,
         lost=len(acknowledged - set(stored)),
         doubled=sum(times > 1 for times in stored.values()),
     )
@@ -80,7 +86,7 @@ def check(cluster):
             new = count(cluster, writer) - before[writer]
             is_wrong = new["lost"] or new["doubled"] or new["errors"] and not may_cause_errors
             is_wrong = bool(is_wrong) or writer in stuck_writers
-            figures = ", ".join(f"{new[it]} {it}" for it in ["writes", "errors", "lost", "doubled"])
+            figures = ", ".join(f"{new[it]} {it}" for it in FIGURES)
             verdict = "FAILED" if is_wrong else "ok    "
             print(f"{verdict}  [planned] {operation.__name__}, {writer.name}: {figures}")
             has_failed |= is_wrong

@@ -93,7 +93,7 @@ fn values_keep_their_bytes() {
             // Private, so `node::inquiries` checks them.
             "Topic" | "Mode" | "Inquiry" | "Answer" | "AdmissionReply" => continue,
             "ClientKind" | "ClientsRequest" | "inquiry-clients-page" => continue,
-            "inquiry-request" | "inquiry-reply" | "inquiry-former" => continue,
+            "inquiry-request" | "inquiry-reply" | "inquiry-former" | "BackupReport" => continue,
             // Checked below.
             "request-header" | "control-header" | "revision" | "user-change" => continue,
             "proposal" | "Proposal" | "Write" => continue,

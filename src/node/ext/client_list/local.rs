@@ -140,3 +140,7 @@ fn flags(report: &ConnectionReport) -> String {
 fn letters(candidates: &[(bool, char)]) -> String {
     candidates.iter().filter(|(applies, _)| *applies).map(|(_, letter)| letter).collect()
 }
+
+pub(super) fn awaits_announcement(node: &Node) -> bool {
+    !node.clients.ids_where(|connection| connection.session().hears_of_new_master()).is_empty()
+}

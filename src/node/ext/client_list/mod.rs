@@ -33,6 +33,11 @@ pub fn start() -> Inquiries {
 #[derive(Default)]
 pub struct Inquiries(Mutex<BTreeMap<ServerId, Arc<Mutex<remote::PeerState>>>>);
 
+/// Whether a client of any server may have subscribed to the announcement of a new master.
+pub fn awaits_announcement(node: &Node) -> bool {
+    local::awaits_announcement(node) || remote::awaits_announcement(node)
+}
+
 pub fn list(node: &Node, filter: &ClientFilter) -> Reply {
     let own = local::lines(node, filter, 0).map(|(_, line)| line);
     Reply::Lines(own.chain(remote::lines(node, filter)).collect())

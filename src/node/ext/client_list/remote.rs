@@ -23,6 +23,7 @@ use crate::node::peers::inquiries::Relayed;
 use crate::node::spawner::in_parallel;
 use crate::protocol::ClientFilter;
 use crate::raft::types::ServerId;
+use crate::server::Server;
 use crate::server::gateway::ClientId;
 use crate::transport::dial::{self, DialError};
 use crate::transport::frame::to_bytes;
@@ -54,6 +55,8 @@ pub enum ClientsRequest {
     Kill(ClientFilter),
     /// The answer is 1 if the client was waiting, and otherwise 0.
     Unblock { id: u64, with_error: bool },
+    /// The answer is whether a client has subscribed to the announcement of a new master.
+    AwaitsAnnouncement,
 }
 
 /// A part of one server's CLIENT LIST.
@@ -124,6 +127,20 @@ pub(super) fn change(
     unknown.filter(|_| total == 0 || is_for_user).map_or(Ok(total), Err)
 }
 
+/// Whether a client of a peer may hear of a new master. A peer of release 0.2.0 cannot say.
+pub(super) fn awaits_announcement(node: &Node) -> bool {
+    let mut peers = node.peers.members();
+    node.server.read(|server| peers.retain(|peer| is_reachable(server, peer)));
+    let ask = |peer: &Member| inquire(node, peer, &ClientsRequest::AwaitsAnnouncement);
+    let answers = in_parallel(THREAD, &peers, ask);
+    answers.iter().any(|answer| matches!(answer, Ok(true) | Err(Failure::Unanswered(_))))
+}
+
+fn is_reachable(server: &Server, peer: &Member) -> bool {
+    let id = ServerId(peer.id);
+    server.raft().is_connected(id) && !server.raft().is_silent(id)
+}
+
 /// The reachable peers that may have one of these connections.
 fn reachable_peers(node: &Node, ids: Option<&BTreeSet<u64>>) -> Vec<Member> {
     if node.config.redis.cluster_mode || node.faults.is_paused() {
@@ -134,12 +151,8 @@ fn reachable_peers(node: &Node, ids: Option<&BTreeSet<u64>>) -> Vec<Member> {
         peers.retain(|peer| ids.iter().any(|id| ClientIds::place(*id) == place(peer.id)));
     }
     node.server.read(|server| {
-        peers.retain(|peer| {
-            // An unhealthy server may have missed the revocation of its client's rights.
-            server.health().is_ok()
-                && server.raft().is_connected(ServerId(peer.id))
-                && !server.raft().is_silent(ServerId(peer.id))
-        });
+        // An unhealthy server may have missed the revocation of its client's rights.
+        peers.retain(|peer| server.health().is_ok() && is_reachable(server, peer));
     });
     peers
 }
@@ -188,6 +201,7 @@ pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
         ClientsRequest::Unblock { id, with_error } => {
             to_bytes(&u32::from(blocking::unblock(node, ClientId(id), with_error)))
         }
+        ClientsRequest::AwaitsAnnouncement => to_bytes(&local::awaits_announcement(node)),
     })
 }
 

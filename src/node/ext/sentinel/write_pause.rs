@@ -10,8 +10,10 @@
 //! 4. gives them time to hear the announcement;
 //! 5. refuses the paused writes of those that have closed since, and forwards all others.
 //!
-//! Step 3 spares a client that sends its writes and closes without waiting for the replies. It has
-//! not closed because of the announcement, and will not send them again.
+//! Step 3 spares a client that connects, sends its writes and closes without waiting for the
+//! replies. It has not closed because of the announcement, and will not send them again. One that
+//! has connected earlier cannot be told from a library that will, and loses its writes. So there
+//! is no pause unless some client of the cluster has subscribed to the announcement.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -19,6 +21,7 @@ use std::time::{Duration, Instant};
 use super::master_watch::ANNOUNCEMENT_DELAY_TICKS;
 use crate::config::limits::TICK_MS;
 use crate::node::context::Node;
+use crate::node::ext::client_list;
 use crate::raft::Refused;
 use crate::raft::types::ServerId;
 use crate::server::Server;
@@ -100,7 +103,8 @@ pub fn transfer_leadership(
     node: &Node,
     start_transfer: impl FnOnce() -> Result<ServerId, Refused>,
 ) -> Result<ServerId, Refused> {
-    if !node.server.read(|server| server.raft().is_leader()) {
+    let is_leader = node.server.read(|server| server.raft().is_leader());
+    if !is_leader || !client_list::awaits_announcement(node) {
         return start_transfer();
     }
     let pause = &node.sentinel.write_pause;

@@ -50,8 +50,9 @@ impl Gateway {
         self.are_writes_paused = true;
     }
 
-    pub(crate) fn are_writes_paused(&self) -> bool {
-        self.are_writes_paused
+    /// Whether any write waits for the end of the pause.
+    pub(crate) fn has_paused_writes(&self) -> bool {
+        self.clients.values().any(|state| matches!(state.pause, Pause::From(_)))
     }
 
     /// Whether a write that would have been paused, had it arrived later, is still unanswered.

@@ -98,6 +98,10 @@ fn lose_all_data_while_the_first_is_behind() -> Cluster {
     cluster
 }
 
+fn is_record(file: &fs::DirEntry) -> bool {
+    file.file_name().to_string_lossy().ends_with(".furthest.json")
+}
+
 const RESTORE_FIRST: &str = "restore backups-1 --replace --alone --id 1 --data data-1";
 
 #[test]
@@ -124,12 +128,26 @@ fn the_servers_name_the_host_with_most_and_no_other_restores_the_latest_state() 
         wait_for("the server rejoins", TIMEOUT, || server_id(&cluster, place));
         assert_eq!(cluster.client(place).retry("GET late"), "+1");
     }
-    assert_eq!(cluster.client(best).retry("SET restored 1"), "+OK");
     for place in 1..=3 {
+        // A server that has rejoined archives only what follows its first snapshot.
+        assert_eq!(cluster.client(place).retry("SET restored 1"), "+OK");
         wait_for_archive_in(&cluster, &format!("backups-{place}"), "SET restored");
         let log = cluster.log_text(place);
         assert!(!log.contains("has a gap") && !log.contains("reach further"), "{log}");
     }
+
+    // Each directory now has two histories, so `restore` offers a command for each.
+    wipe(&cluster, 1);
+    assert_eq!(cluster.client(2).retry("SET latest 1"), "+OK");
+    for place in 2..=3 {
+        wait_for_archive_in(&cluster, &format!("backups-{place}"), "SET latest");
+    }
+    (2..=3).for_each(|place| wipe(&cluster, place));
+    (1..=3).for_each(|place| bootstrap(&cluster, place));
+    let record = || fs::read_dir(cluster.path().join("backups-1")).ok()?.flatten().find(is_record);
+    wait_for("the servers have compared their backups", TIMEOUT, record);
+    cluster.kill(1);
+    says(&cluster, RESTORE_FIRST, 12, "None of these is the latest state");
 }
 
 #[test]

@@ -13,7 +13,8 @@ use crate::storage::directory::{Identity, read_identity};
 use crate::transport::frame::to_bytes;
 use crate::transport::handshake::inquiry::{Request, Topic};
 
-/// What an empty server receives. The field order is the wire format. A [`BackupReport`] may follow.
+/// What an empty server receives. The field order is the wire format.
+/// A [`BackupReport`] may follow.
 #[derive(Serialize, Deserialize)]
 pub struct InquiryReply {
     pub answer: Answer,
@@ -128,6 +129,7 @@ mod tests {
         check::<Inquiry>("Inquiry");
         check::<Former>("inquiry-former");
         check::<Answer>("Answer");
+        check::<BackupReport>("BackupReport");
         check::<AdmissionReply>("AdmissionReply");
         check::<InquiryReply>("inquiry-reply");
     }

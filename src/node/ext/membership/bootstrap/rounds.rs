@@ -96,7 +96,8 @@ fn setup(config: &ServerConfig, directory: &Unnamed) -> Setup {
     Setup { mode, cluster, place, token, file: file.collect(), is_damaged }
 }
 
-/// `None` if the server needs a new token. Only a server that may found a cluster has `own_backups`.
+/// `None` if the server needs a new token. Only a server that may found a cluster has
+/// `own_backups`.
 fn decide(
     config: &ServerConfig,
     rule: &Undecided,
