@@ -126,6 +126,7 @@ run_external_redis() {
     external redis/importing.py
     external redis/following.py
     external redis/lookalikes.py
+    external redis/sharing.py
     external redis/dump.py
     external redis/ports.py
     external redis/released_loads.py --known

@@ -3,6 +3,7 @@
 //! A new setting is a field and a default here, a row in `docs/operate/settings.md`, and the code
 //! that uses it. Parsing, units, suggestions and `--check-config` all follow from the field.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -85,6 +86,8 @@ pub struct LimitsSection {
     /// Approximate memory limit for keys and values, in bytes. 0 means a third of all memory, or
     /// up to three fifths on a large server.
     pub store_bytes: u64,
+    /// Approximate memory limits for the keys and values of single databases, by their numbers.
+    pub database_bytes: BTreeMap<String, u64>,
     /// Memory for the requests, transactions and replies of all connections together, in bytes.
     /// 0 means an eighth of all memory, up to a default.
     pub client_memory_bytes: usize,
@@ -176,6 +179,18 @@ impl Default for RaftSection {
     }
 }
 
+impl LimitsSection {
+    /// The entries of `database_bytes` whose keys are databases. In a valid file all are.
+    pub(crate) fn database_limits(&self) -> impl Iterator<Item = (u8, u64)> {
+        self.database_bytes.iter().filter_map(|(key, bytes)| Some((database_named(key)?, *bytes)))
+    }
+}
+
+/// Each database has one name, so no two keys of a table mean the same.
+pub(super) fn database_named(key: &str) -> Option<u8> {
+    (0..).take(limits::DATABASES).find(|number: &u8| number.to_string() == key)
+}
+
 impl Default for LimitsSection {
     fn default() -> LimitsSection {
         LimitsSection {
@@ -197,6 +212,7 @@ impl Default for LimitsSection {
             uncommitted_bytes: limits::UNCOMMITTED_BYTES_MAX,
             feed_history_bytes: limits::CHANGE_BUFFER_BYTES_MAX,
             store_bytes: 0,
+            database_bytes: BTreeMap::new(),
             client_memory_bytes: 0,
             end_stuck_pipelines: false,
             entry_time_ms: limits::default_entry_time_ms(limits::REQUEST_DEADLINE_MS),

@@ -58,6 +58,30 @@ pub(super) fn complete_sample() -> String {
 }
 
 #[test]
+fn a_database_has_its_limit_in_any_form_of_table() {
+    for text in [
+        "limits.database_bytes = { 1 = '2MiB', 15 = 4096 }",
+        "[limits.database_bytes]\n1 = '2 MiB'\n'15' = '4KiB'",
+    ] {
+        let config = server_with(text);
+        let limits = config.limits.database_limits();
+        assert_eq!(Vec::from_iter(limits), [(1, 2 << 20), (15, 4096)]);
+        let shown = parse(&config.to_lines().join("\n")).expect("--check-config prints a file");
+        assert_eq!(shown.limits.database_bytes, config.limits.database_bytes);
+    }
+    for (value, expected) in [
+        ("'2MiB'", "takes a size for each database"),
+        ("{ 16 = '2MiB' }", "\"16\" is no database; use 0 to 15"),
+        ("{ db1 = '2MiB' }", "\"db1\" is no database"),
+        ("{ 1 = 'much' }", "is not a size"),
+        ("{ 1 = 0 }", "for no limit, leave the database out"),
+    ] {
+        let problem = problem(&with(&format!("limits.database_bytes = {value}")));
+        assert!(problem.contains(expected), "{value}: {problem}");
+    }
+}
+
+#[test]
 fn the_sample_changes_no_default() {
     let sample = parse(SAMPLE).expect("the sample is valid");
     assert_eq!(sample.raft, RaftSection::default());

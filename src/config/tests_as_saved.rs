@@ -105,7 +105,7 @@ fn every_setting_may_be_quoted_and_is_sent_to_its_section() {
         for (key, value) in settings.as_table().into_iter().flatten() {
             let top_level = problem(&with(&format!("{key} = {value}")));
             assert!(top_level.ends_with(&format!("belongs in [{section}]")), "{top_level}");
-            if !value.is_array() {
+            if !value.is_array() && !value.is_table() {
                 let unit = key.rsplit('_').next().filter(|it| ["bytes", "ms", "s"].contains(it));
                 let plain = value.as_str().map_or(value.to_string(), str::to_owned);
                 let text = format!("{section}.{key} = \"{plain}{}\"", unit.unwrap_or_default());

@@ -5,6 +5,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::ops::RangeInclusive;
 
 use super::dependent::REQUEST_BYTES_MIN;
+use super::sections::database_named;
 use super::text::with_lookalike;
 use super::{ClusterConfig, ConfigError, PLACEHOLDER_CLUSTER, ServerSection};
 use crate::config::limits::{self, CLUSTER_ID_BYTES_MAX, TICK_MS};
@@ -107,6 +108,16 @@ impl ClusterConfig {
         }
         if let memory @ 1.. = set.client_memory_bytes as u64 {
             at_least("[limits] client_memory_bytes", memory, one_request, "one full request")?;
+        }
+        for (key, bytes) in &set.database_bytes {
+            if database_named(key).is_none() {
+                let last = limits::DATABASES - 1;
+                let text =
+                    format!("[limits] database_bytes: {key:?} is no database; use 0 to {last}");
+                return Err(with_lookalike(text, key));
+            }
+            let why = "for no limit, leave the database out";
+            at_least(&format!("[limits] database_bytes.{key}"), *bytes, 1, why)?;
         }
         self.check_request_limits().and_then(|()| self.check_entry_budget())
     }

@@ -54,8 +54,12 @@ pub(super) fn to_plain(text: &str, document: &DeTable<'_>) -> Result<String, Pro
     Ok(plain)
 }
 
-/// Serde would silently drop the surplus elements of an array.
+/// Serde would silently drop the surplus elements of an array, and give no example of a table.
 fn check_shape(key: &str, value: &Spanned<DeValue<'_>>) -> Result<(), Problem> {
+    if key == "database_bytes" && value.get_ref().as_table().is_none() {
+        let text = format!("`{key}` takes a size for each database, as in {{ 1 = \"200MiB\" }}");
+        return Err(Problem { offset: value.span().start, text });
+    }
     let count = value.get_ref().as_array().map_or(1, |array| array.len());
     if key != "election_ms" || count == 2 {
         return Ok(());
@@ -67,6 +71,7 @@ fn check_shape(key: &str, value: &Spanned<DeValue<'_>>) -> Result<(), Problem> {
 fn rewrite(key: &str, value: &Spanned<DeValue<'_>>, edits: &mut Vec<Edit>) -> Result<(), Problem> {
     match value.get_ref() {
         DeValue::Array(items) => items.iter().try_for_each(|item| rewrite(key, item, edits)),
+        DeValue::Table(items) => items.values().try_for_each(|item| rewrite(key, item, edits)),
         DeValue::String(text) if !super::suggest::is_text(key) => {
             let offset = value.span().start;
             let plain = plain_value(key, text);

@@ -28,6 +28,10 @@ pub(crate) enum Flag {
     TakesLock,
     /// It may write to a database other than the selected one.
     CrossesDatabases,
+    /// The numbers among the arguments after its keys are databases that it uses.
+    NamesDatabases,
+    /// It deletes or shows the keys of every database.
+    ReachesAllDatabases,
     /// The call may give a key a new deadline.
     SetsDeadline,
     /// It reads only those fields of a hash that its arguments name.

@@ -23,6 +23,10 @@ impl StateMachine {
             return Reply::error("ERR this command needs cluster version 7");
         }
         entry.store_limit = annotations.limit;
+        if entry.version >= since::DATABASE_LIMITS && !annotations.database_limits.is_empty() {
+            entry.drained_databases = proposal.databases();
+            entry.database_limits = annotations.database_limits;
+        }
         let host = Host { server: request.server, incarnation: request.incarnation };
         for number in annotations.confirmed {
             self.databases.confirm_pop(PopId { host, number });
@@ -71,8 +75,8 @@ impl StateMachine {
             return error;
         }
         let (reply, exceeded) = self.execute_single(entry, revision, statement);
-        if !matches!(exceeded, Some(Exceeded::Space)) {
-            let is_full = |it: &StoreLimit| self.databases.open_claim(*it).is_store_full();
+        if !matches!(exceeded, Some(Exceeded::Space(_))) {
+            let is_full = |it: &StoreLimit| self.databases.open_claims(*it).is_any_full();
             let reserve_bytes = entry.store_limit.filter(is_full).map(|it| it.reserve_bytes);
             let capacity = Capacity { version: entry.version, budget: entry.budget, reserve_bytes };
             self.once.record(entry.index, clock_ms, capacity, (client, sequence), &reply);

@@ -14,7 +14,7 @@ use super::database::Database;
 use super::read_context::QueryContext;
 use super::reply::{InvalidRequest, Reply};
 use super::request::{Action, Command, Query, SetReply, Statement};
-use super::store::{Databases, EntryContext, Store, Value};
+use super::store::{Databases, EntryContext, Scope, Store, Value};
 use crate::config::limits::{
     ENTRY_CREATED_BYTES_MAX, ENTRY_CREATED_STRING_BYTES_MAX, ENTRY_REPLY_BYTES_MAX, ENTRY_WORK_MAX,
     SCRIPT_MEMORY_BYTES_MAX, SCRIPT_STEPS_MAX,
@@ -33,8 +33,8 @@ pub(super) enum Exceeded {
     ReplyBytes,
     ScriptSteps,
     ScriptMemory,
-    /// The request has grown a full store by more than it may.
-    Space,
+    /// The request has grown a full store or database by more than it may.
+    Space(Scope),
 }
 
 impl Exceeded {
@@ -42,7 +42,15 @@ impl Exceeded {
     pub(super) fn refusal(self, request: &str, entry: &EntryContext<'_>) -> Reply {
         let (amount, setting) = match self {
             _ if entry.version < since::ENTRY_BUDGETS => return self.fixed_refusal(request),
-            Exceeded::Space => {
+            Exceeded::Space(Scope::Database(database)) => {
+                return Reply::error(&format!(
+                    "NOSPACE the {request} would add data to database {database}, which is at \
+                     limits.database_bytes, beyond the reserve for workers; nothing was executed; \
+                     delete data, acknowledge pending entries, reuse existing keys and consumers, \
+                     or raise the limit"
+                ));
+            }
+            Exceeded::Space(Scope::Store) => {
                 return Reply::error(&format!(
                     "NOSPACE the {request} would add data to a store that is at \
                      limits.store_bytes or whose disk is full, beyond the reserve for workers; \
@@ -73,7 +81,7 @@ impl Exceeded {
             Exceeded::ReplyBytes => ("return", ENTRY_REPLY_BYTES_MAX, "bytes"),
             Exceeded::ScriptSteps => ("run", SCRIPT_STEPS_MAX as usize, "steps of Lua"),
             Exceeded::ScriptMemory => ("use", SCRIPT_MEMORY_BYTES_MAX, "bytes of memory in Lua"),
-            Exceeded::Space => {
+            Exceeded::Space(_) => {
                 return Reply::error(&format!(
                     "NOSPACE the {request} would add data, and the store is at limits.store_bytes \
                      or a disk is full; nothing was executed, reads still work, deletions free \
@@ -134,18 +142,19 @@ impl Execution {
         run: impl FnOnce(&mut Self, &mut Databases, &mut EntryContext<'_>) -> Outcome,
     ) -> Outcome {
         let Some(limit) = entry.store_limit else { return run(self, databases, entry) };
-        let claim = databases.open_claim(limit);
-        let checkpoint = claim.is_store_full().then(|| databases.clone());
-        self.budget.deliveries.set(claim.deliveries());
+        let mut claims = databases.open_claims(limit);
+        databases.extend_claims(&mut claims, &entry.database_limits, entry.drained_databases);
+        let checkpoint = claims.is_any_full().then(|| databases.clone());
+        self.budget.deliveries.set(claims.deliveries());
         let outcome = run(self, databases, entry)?;
-        match checkpoint {
-            Some(checkpoint) if !databases.close_claim(claim, self.budget.deliveries.get()) => {
-                databases.roll_back(checkpoint);
-                entry.discard_merged_events();
-                Err(Exceeded::Space)
-            }
-            _ => Ok(outcome),
+        if let Some(checkpoint) = checkpoint
+            && let Err(scope) = databases.close_claims(&claims, self.budget.deliveries.get())
+        {
+            databases.roll_back(checkpoint);
+            entry.discard_merged_events();
+            return Err(Exceeded::Space(scope));
         }
+        Ok(outcome)
     }
 
     /// Executes a statement. One that exceeds the budget changes nothing.

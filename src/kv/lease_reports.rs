@@ -1,7 +1,6 @@
 //! What a server needs to know about the [leases and locks](super::store::leases) in its state,
 //! and what a change of the users means for them.
 
-use super::bytes::Bytes;
 use super::machine::StateMachine;
 use super::request::{Action, Call};
 use super::rights::Permissions;
@@ -48,14 +47,14 @@ impl StateMachine {
         for (name, user) in before.iter().filter(|(name, user)| self.users.get(name) != Some(*user))
         {
             let rights = self.users.get(name).map(|user| Permissions::of(user));
-            let is_allowed = |key: &Bytes| rights.as_ref().is_some_and(|it| may_lock(it, key));
+            let is_allowed = |lock: &LockName| rights.as_ref().is_some_and(|it| may_lock(it, lock));
             self.databases.leases.leave_forbidden_queues(user.id(), is_allowed);
         }
     }
 }
 
-fn may_lock(rights: &Permissions, key: &Bytes) -> bool {
-    let words = vec![key.clone(), "value".into(), "LEASE".into(), "1".into()];
+fn may_lock(rights: &Permissions, lock: &LockName) -> bool {
+    let words = vec![lock.key.clone(), "value".into(), "LEASE".into(), "1".into()];
     let call = Call::new(b"LOCK", words, 0).expect("the call is in the table");
-    rights.check(call.spec(), &Action::Call(call)).is_ok()
+    rights.check(call.spec(), &Action::Call(call), lock.database).is_ok()
 }

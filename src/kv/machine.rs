@@ -3,7 +3,7 @@
 //! `StateMachine::apply_body` is the main job. Reads outside the log are in `reads.rs`.
 
 use super::cluster::{ClusterState, ClusterVersion, Control, since};
-use super::database::Database;
+use super::database::{Database, DatabaseSet};
 use super::dedup::{OnceTable, Sessions};
 use super::execution::{Exceeded, Execution};
 use super::read_keys::ScriptReads;
@@ -122,7 +122,9 @@ impl StateMachine {
     pub(super) fn author(&self, revision: u64) -> Author {
         let user = self.users.author_of(revision);
         let writes_all = user.key_patterns().iter().any(|it| it.write && *it.pattern == *b"*");
-        Author { user_id: user.id(), may_write_all_keys: writes_all }
+        let forbidden_databases = DatabaseSet::ALL.without(user.databases());
+        let may_write_all_keys = writes_all && forbidden_databases.is_empty();
+        Author { user_id: user.id(), may_write_all_keys, forbidden_databases }
     }
 
     /// `revision` is that of the user who has sent the proposal.
@@ -375,6 +377,12 @@ impl StateMachine {
     /// A rough measure of the memory. It is equal on all servers, so a write may depend on it.
     pub(crate) fn nominal_bytes(&self) -> u64 {
         self.databases.nominal_bytes(self.cluster.version())
+    }
+
+    /// One database's part of the nominal size minus its memory, to convert a limit.
+    pub(crate) fn nominal_excess_bytes_in(&self, database: Database) -> i64 {
+        let memory_bytes = self.databases.get(database).memory_bytes();
+        self.databases.nominal_bytes_in(database).wrapping_sub(memory_bytes).cast_signed()
     }
 
     /// Takes the large values that the last entry has removed. The next entry would free them.

@@ -1,6 +1,6 @@
 //! Applies the entries that change users: for the state machine, and ahead of it after a restart.
 
-use super::cluster::{ClusterVersion, Control, since};
+use super::cluster::{ClusterVersion, Control};
 use super::dedup::Sessions;
 use super::reply::Reply;
 use super::request::encoding::{self, EntryBody};
@@ -14,8 +14,7 @@ pub(super) fn apply_user_change(
     revision: u64,
     change: UserChange,
 ) -> Reply {
-    let is_for_peers = matches!(change, UserChange::PeerSecret(_) | UserChange::DemandPeerSecret);
-    if version < if is_for_peers { since::PEER_SECRET } else { since::USERS } {
+    if version < change.since() {
         return UsersError::NeedsVersion.into();
     }
     if change.is_from_client() && !users.has_revision(revision) {

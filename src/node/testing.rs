@@ -63,7 +63,7 @@ pub fn server(id: u32, size: u32, recovered: Recovered, snapshots: SnapshotOptio
         resend_ticks: 20,
         backoff_ticks: 2,
         forward_bytes_max: 1000,
-        store_bytes_max: u64::MAX,
+        ..gateway::Options::default()
     };
     let membership = Membership::new((1..=size).map(ServerId));
     Server::new(ServerId(id), membership, raft_options, gateway_options, recovered, 1, 1)

@@ -1,6 +1,7 @@
 //! What the applier reports back to the server, which never accesses the store itself.
 
 use super::divergence::StateHash;
+use crate::config::limits::DATABASES;
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterState;
 use crate::kv::dedup::Sessions;
@@ -66,6 +67,8 @@ pub struct StoreStats {
     pub held: u64,
     /// The total size of the keys and values.
     pub bytes: u64,
+    /// The memory of the keys and values in each database.
+    pub database_bytes: [u64; DATABASES],
 }
 
 impl StoreStats {
@@ -73,7 +76,8 @@ impl StoreStats {
     pub fn of(machine: &StateMachine) -> StoreStats {
         let next_deadline = machine.next_deadline_ms().map(Timestamp);
         let mut stats = StoreStats { next_deadline, ..StoreStats::default() };
-        for (_, store) in machine.databases() {
+        for (database, store) in machine.databases() {
+            stats.database_bytes[database.position()] = store.memory_bytes();
             stats.keys += store.len() as u64;
             stats.held += store.len_with_expired() as u64;
             stats.bytes += store.bytes();

@@ -247,6 +247,7 @@ impl Server {
                 self.announce_lock_results(index); // ext::lease_time
             }
             self.gateway.set_store_bytes(self.store_memory_bytes());
+            self.gateway.set_database_bytes(store.database_bytes);
         }
         if let Some(cluster) = &cluster {
             self.observe_cluster(cluster); // ext::upgrade, ext::roster

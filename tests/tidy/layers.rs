@@ -39,6 +39,7 @@ const LAYERS: [(&str, &[&str]); 36] = [
             "raft::types",
             "kv::budget",
             "kv::bytes",
+            "kv::database",
             "kv::read_context",
             "kv::reply",
             "kv::request",

@@ -158,6 +158,16 @@ groups:
             The keys on {{ $labels.instance }} nearly fill its memory, and writes will be refused.
             Delete keys, or add memory and raise [limits] store_bytes.
 
+      - alert: RaftServerDatabaseNearLimit
+        expr: raft_server_database_memory_bytes / raft_server_database_memory_limit_bytes > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            Database {{ $labels.database }} on {{ $labels.instance }} is nearly at its limit, and
+            writes to it will be refused. Delete keys there, or raise [limits] database_bytes.
+
       - alert: RaftServerClientMemoryNearLimit
         expr: raft_server_client_memory_bytes / raft_server_client_memory_limit_bytes > 0.8
         for: 5m

@@ -129,3 +129,7 @@ pub(crate) const REDIS_7_4: ClusterVersion = ClusterVersion::V9;
 
 /// A write that is not itself held may confirm held pops.
 pub(crate) const CONFIRMING_WRITES: ClusterVersion = ClusterVersion::V10;
+/// A user may be confined to some databases.
+pub(crate) const DATABASE_RIGHTS: ClusterVersion = ClusterVersion::V10;
+/// A script or a write that drains may carry the limits of single databases.
+pub(crate) const DATABASE_LIMITS: ClusterVersion = ClusterVersion::V10;

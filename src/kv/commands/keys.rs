@@ -68,7 +68,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
             "Example: COPY color backup:color REPLACE",
         ];
     "FLUSHALL" "[ASYNC|SYNC]", between(0, 1), ParseWrite(parse_flush),
-        [Keyspace Write Slow Dangerous] [All(Write)],
+        [Keyspace Write Slow Dangerous] [All(Write)] + ReachesAllDatabases,
         "deletes every key of all databases",
         help: FLUSH_HELP;
     "FLUSHDB" "[ASYNC|SYNC]", between(0, 1), ParseWrite(parse_flush),
@@ -81,11 +81,12 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Keyspace Read Slow] [Filtered],
         "returns a random key, or _ if there is none";
     "MOVE" "key database", exactly(2), Shrink(move_key),
-        [Keyspace Write Fast] [At(0): ReadAndWrite] + CrossesDatabases + AddsLittle + RemovesKeys,
+        [Keyspace Write Fast] [At(0): ReadAndWrite] + CrossesDatabases + NamesDatabases
+            + AddsLittle + RemovesKeys,
         "moves the key to another database: 1 if moved, 0 if no key or it exists there",
         help: &["The key keeps its time to live.", "Example: MOVE color 1"];
     "SWAPDB" "database database", exactly(2), Shrink(swap_databases),
-        [Keyspace Write Fast Dangerous] [] + CrossesDatabases + RemovesKeys,
+        [Keyspace Write Fast Dangerous] [] + CrossesDatabases + NamesDatabases + RemovesKeys,
         "exchanges the keys of two databases",
         help: &[
             "Aborts every transaction that watches a key of either database.",
@@ -94,7 +95,7 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
 
     since V6 in Log;
     "COPY" "key newkey DB database [REPLACE]", between(4, 5), Grow(copy),
-        [Keyspace Write Slow] [At(0): Read, At(1): Write],
+        [Keyspace Write Slow] [At(0): Read, At(1): Write] + NamesDatabases,
         "copies the key to a database";
     "FLUSHDB" "", exactly(0), Shrink(|writer, _| flush(writer, Some(writer.database))),
         [Keyspace Write Slow Dangerous] [] + FlushesDatabase + RemovesKeys,

@@ -232,6 +232,19 @@ pub enum Refused {
         /// The memory limit.
         limit_bytes: u64,
     },
+    /// NOSPACE: the keys and values of a database have reached its own limit.
+    #[error(
+        "{used_bytes}/{limit_bytes} bytes of memory used by database {database} \
+         (limits.database_bytes); nothing was executed, reads still work, deletions free memory"
+    )]
+    DatabaseFull {
+        /// Its number.
+        database: u8,
+        /// The memory in use.
+        used_bytes: u64,
+        /// The limit.
+        limit_bytes: u64,
+    },
     /// LOADING: this server is starting.
     #[error(
         "this server is starting, {doing}, {seconds} s so far; nothing was executed, try again or \

@@ -25,7 +25,9 @@ impl Error {
                 | Refused::RightsChanged
                 | Refused::ScriptTextGone,
             ) => "TRYAGAIN",
-            Error::Refused(Refused::NoSpace { .. } | Refused::StoreFull { .. }) => "NOSPACE",
+            Error::Refused(
+                Refused::NoSpace { .. } | Refused::StoreFull { .. } | Refused::DatabaseFull { .. },
+            ) => "NOSPACE",
             Error::Refused(Refused::Loading { .. }) => "LOADING",
             Error::Refused(Refused::Shutdown) => "SHUTDOWN",
             Error::Unknown(_) => "UNKNOWN",

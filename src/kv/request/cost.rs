@@ -2,7 +2,7 @@
 //!
 //! A request's [`Cost`] is worked out once, when the request is admitted, and travels with it.
 
-use std::ops::{Add, AddAssign, SubAssign};
+use std::ops::{Add, AddAssign, BitOr, SubAssign};
 
 use super::{
     Action, Call, Command, Condition, Expiry, FunctionAction, Proposal, Query, ScriptAction,
@@ -15,6 +15,7 @@ use crate::config::limits::{
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::command_flags::Flag;
+use crate::kv::database::DatabaseSet;
 use crate::kv::rdb;
 
 /// Estimated fixed size of a command or query, excluding its keys and values.
@@ -52,6 +53,8 @@ pub struct Cost {
     pub(crate) bytes: usize,
     /// What it can add to the store, apart from its own text.
     pub(crate) growth: Growth,
+    /// The databases that it can add to.
+    pub(crate) growing_databases: DatabaseSet,
     /// An estimate of the memory that its execution, its reply or its wait allocates.
     pub(crate) memory_bytes: usize,
     /// The number of values that it makes from stored ones, as SETRANGE does.
@@ -101,9 +104,23 @@ impl Cost {
             _ => WorkKind::of(action),
         };
         let is_renewal = matches!(action, Action::Call(it) if it.subcommand_has(Flag::IsRenewal));
+        let growth = action.growth();
+        let growing_databases = match action {
+            // MOVE adds to its destination, but not to the store. SWAPDB only exchanges contents.
+            Action::Call(call)
+                if call.spec().has(Flag::NamesDatabases) && call.keys().next().is_some() =>
+            {
+                action.named_databases()
+            }
+            // A library belongs to no database.
+            Action::Script(ScriptAction::Function(_)) => DatabaseSet::NONE,
+            _ if growth == Growth::NONE => DatabaseSet::NONE,
+            _ => DatabaseSet::only(statement.database),
+        };
         Cost {
             bytes: statement.bytes(),
-            growth: action.growth(),
+            growth,
+            growing_databases,
             memory_bytes,
             values_derived,
             values_returned,
@@ -124,6 +141,7 @@ impl AddAssign for Cost {
     fn add_assign(&mut self, other: Cost) {
         self.bytes += other.bytes;
         self.growth += other.growth;
+        self.growing_databases = self.growing_databases | other.growing_databases;
         self.kind |= other.kind;
         self.memory_bytes = self.memory_bytes.saturating_add(other.memory_bytes);
         self.values_derived += other.values_derived;
@@ -238,6 +256,11 @@ impl Proposal {
         may_add && actions.all(|it| it.drains() || !it.needs_space())
     }
 
+    /// The databases that its statements use, apart from those that a script selects.
+    pub(crate) fn databases(&self) -> DatabaseSet {
+        self.statements().iter().map(Statement::databases).fold(DatabaseSet::NONE, BitOr::bitor)
+    }
+
     /// See [`Statement::is_short`].
     pub(crate) fn is_short(&self) -> bool {
         matches!(self, Proposal::Single(statement) if statement.is_short())
@@ -250,6 +273,11 @@ impl Proposal {
 }
 
 impl Statement {
+    /// Its own database, and those that its arguments name.
+    pub(crate) fn databases(&self) -> DatabaseSet {
+        DatabaseSet::only(self.database) | self.action.named_databases()
+    }
+
     /// The number of client requests that a read stands for.
     pub(crate) fn requests(&self) -> usize {
         match &self.action {

@@ -6,6 +6,7 @@
 //!        12  sequence number  u64
 //!        20  low-water mark   u64: the lowest sequence number the gateway is waiting for
 //!        28  0x7e revision    of the user who sent the request; left out if it is 0
+//!            0x78 the StoreLimit of each of some databases, from cluster version 10 on
 //!            0x7a number of a held pop, and the numbers of confirmed pops, or
 //!            0x79 only the numbers of confirmed pops, from cluster version 10 on
 //!            0x7b StoreLimit  these annotations are optional, and precede a Proposal
@@ -31,13 +32,13 @@ pub(crate) mod version_1;
 use std::fmt::Display;
 
 use byteview::ByteView;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Serialize, Serializer};
 use thiserror::Error;
 
 use self::bounded::Decoder;
 pub(crate) use self::failed::failed_in_place_of;
-use super::{Action, Annotations, Command, Proposal, RequestId, Statement, StoreLimit};
+use super::{Action, Annotations, Command, Proposal, RequestId, Statement};
 use crate::config::limits::ARGUMENTS_CEILING;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, Control, since};
@@ -48,6 +49,7 @@ use crate::kv::users::UserChange;
 pub const HEADER_BYTES: usize = 28;
 
 const COMMAND_TAG: u8 = 0x00;
+const DATABASE_LIMITS_TAG: u8 = 0x78;
 const CONFIRM_TAG: u8 = 0x79;
 const HOLD_TAG: u8 = 0x7a;
 const LIMIT_TAG: u8 = 0x7b;
@@ -156,27 +158,27 @@ pub(crate) fn encode_annotated(
     revision: u64,
     annotations: &Annotations,
 ) -> ByteView {
-    let Annotations { hold, confirmed, limit } = annotations;
-    match hold {
-        Some(number) => encode_after((HOLD_TAG, number, confirmed), *limit, proposal, revision),
-        None if !confirmed.is_empty() => {
-            encode_after((CONFIRM_TAG, confirmed), *limit, proposal, revision)
-        }
-        None if limit.is_some() => encode_after((), *limit, proposal, revision),
-        None => encode(proposal, revision),
+    let Annotations { hold, confirmed, limit, database_limits } = annotations;
+    let limits = (!database_limits.is_empty()).then_some((DATABASE_LIMITS_TAG, database_limits));
+    let held = hold.map(|number| (HOLD_TAG, number, confirmed));
+    let confirming = (hold.is_none() && !confirmed.is_empty()).then_some((CONFIRM_TAG, confirmed));
+    let limit = limit.map(|limit| (LIMIT_TAG, limit));
+    if limits.is_none() && held.is_none() && confirming.is_none() && limit.is_none() {
+        return encode(proposal, revision);
     }
+    let annotations = (IfAny(limits), IfAny(held), IfAny(confirming), IfAny(limit));
+    encode_body(revision, &(annotations, PROPOSAL_TAG, proposal))
 }
 
-/// Encodes a write behind the annotation about its `pops`, and behind its limit.
-fn encode_after(
-    pops: impl Serialize,
-    limit: Option<StoreLimit>,
-    proposal: &Proposal,
-    revision: u64,
-) -> ByteView {
-    match limit {
-        Some(limit) => encode_body(revision, &(pops, LIMIT_TAG, limit, PROPOSAL_TAG, proposal)),
-        None => encode_body(revision, &(pops, PROPOSAL_TAG, proposal)),
+/// An annotation, which takes no byte if it is absent.
+struct IfAny<T>(Option<T>);
+
+impl<T: Serialize> Serialize for IfAny<T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match &self.0 {
+            Some(annotation) => annotation.serialize(serializer),
+            None => serializer.serialize_unit(),
+        }
     }
 }
 
@@ -251,7 +253,7 @@ pub fn decode(command: &ByteView) -> Result<EntryBody, DecodeError> {
         [USER_CHANGE_TAG, change @ ..] => {
             decode_exactly(change).map(|change| EntryBody::UserChange(header, change))
         }
-        [CONFIRM_TAG | HOLD_TAG | LIMIT_TAG, ..] => {
+        [DATABASE_LIMITS_TAG | CONFIRM_TAG | HOLD_TAG | LIMIT_TAG, ..] => {
             decode_annotated(command, body).map(|it| EntryBody::Annotated(header, Box::new(it)))
         }
         _ => decode_proposal(command, body).map(|proposal| EntryBody::Proposal(header, proposal)),
@@ -271,6 +273,8 @@ pub(crate) fn decode_committed(index: u64, command: &ByteView) -> EntryBody {
 }
 
 fn decode_annotated(command: &ByteView, body: &[u8]) -> Option<Annotated> {
+    let (database_limits, body) = split_annotation(DATABASE_LIMITS_TAG, body)?;
+    let database_limits = database_limits.unwrap_or_default();
     let (hold, confirmed, body) = match split_annotation(HOLD_TAG, body)? {
         (Some((number, confirmed)), rest) => (Some(number), confirmed, rest),
         (None, _) => {
@@ -279,7 +283,7 @@ fn decode_annotated(command: &ByteView, body: &[u8]) -> Option<Annotated> {
         }
     };
     let (limit, body) = split_annotation(LIMIT_TAG, body)?;
-    let annotations = Annotations { hold, confirmed, limit };
+    let annotations = Annotations { hold, confirmed, limit, database_limits };
     Some(Annotated { annotations, proposal: decode_proposal(command, body)? })
 }
 

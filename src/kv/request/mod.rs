@@ -109,8 +109,8 @@ pub struct Watch {
     pub existed: bool,
 }
 
-/// The size limit of the store, as set on the server that accepted a write. It travels in the log
-/// entry, so that every server applies the same limit.
+/// The size limit of the store or of one database, as set on the server that accepted a write. It
+/// travels in the log entry, so that every server applies the same limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StoreLimit {
     /// The [nominal size](crate::kv::StateMachine::nominal_bytes) at which the store is full.
@@ -131,6 +131,8 @@ pub struct Annotations {
     /// Present if the write [drains](Proposal::drains) the store. Such a write is accepted even
     /// when the store is full.
     pub(crate) limit: Option<StoreLimit>,
+    /// The limits of single databases, for such a write or a script. From cluster version 10 on.
+    pub(crate) database_limits: Vec<(Database, StoreLimit)>,
 }
 
 /// Identifies a write uniquely, so that the state machine executes it at most once no matter how

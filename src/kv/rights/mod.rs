@@ -1,4 +1,4 @@
-//! Evaluates a [user's rules](super::users): which commands, keys and channels they allow.
+//! Evaluates a [user's rules](super::users): the commands, databases, keys and channels allowed.
 //!
 //! A client's server checks each command before it enters the log. The commands of a script are
 //! known only when it runs, so every server checks those while it applies the entry. From cluster
@@ -6,10 +6,12 @@
 //!
 //! | file | content |
 //! |---|---|
+//! | `databases.rs` | whether a request is within the user's databases |
 //! | `keys.rs` | whether an action is within the user's keys and channels |
 //! | `target.rs` | the keys of a command or query |
 //! | `patterns.rs` | the user's key patterns, compiled |
 
+mod databases;
 mod keys;
 mod patterns;
 mod target;
@@ -19,6 +21,7 @@ pub(crate) use target::{Target, command_target};
 use super::access::AclCategory;
 use super::bytes::Bytes;
 use super::commands::{Spec, is};
+use super::database::{Database, DatabaseSet};
 use super::glob;
 use super::request::Action;
 use super::users::{CommandRule, Commands, User};
@@ -29,6 +32,7 @@ use patterns::KeyPatterns;
 pub(crate) struct Permissions {
     starts_with_all_commands: bool,
     command_rules: Vec<CommandRule>,
+    databases: DatabaseSet,
     pub(crate) keys: KeyPatterns,
     /// Each pattern as it was given, and compiled.
     channels: Vec<(Bytes, glob::Pattern)>,
@@ -38,6 +42,8 @@ pub(crate) struct Permissions {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Denied {
     Command,
+    /// A database that the arguments name, or with `None` one that the command implies.
+    Database(Option<Database>),
     Key(Bytes),
     Channel(Bytes),
     /// Some of the keys in the range that starts here.
@@ -54,22 +60,29 @@ impl Permissions {
         Permissions {
             starts_with_all_commands: user.starts_with_all_commands(),
             command_rules: user.command_rules().to_vec(),
+            databases: user.databases(),
             keys: KeyPatterns::new(user.key_patterns()),
             channels: user.channel_patterns().iter().map(compile).collect(),
         }
     }
 
-    /// `None` for a user with `+@all ~* &*`, who needs no check.
+    /// `None` for a user with `+@all alldbs ~* &*`, who needs no check.
     pub(crate) fn unless_unrestricted(user: &User) -> Option<Permissions> {
         let is_unrestricted = user.starts_with_all_commands()
             && user.command_rules().is_empty()
+            && user.databases() == DatabaseSet::ALL
             && matches!(user.key_patterns(), [it] if it.read && it.write && *it.pattern == *b"*")
             && matches!(user.channel_patterns(), [it] if **it == *b"*");
         (!is_unrestricted).then(|| Permissions::of(user))
     }
 
     /// Checks a command of a script, which has been parsed into `action`.
-    pub(crate) fn check(&self, spec: &Spec, action: &Action) -> Result<(), Denied> {
+    pub(crate) fn check(
+        &self,
+        spec: &Spec,
+        action: &Action,
+        selected: Database,
+    ) -> Result<(), Denied> {
         // Only a call has subcommands, and a rule can name only those that exist. The row of the
         // call has their categories, which that of OBJECT lacks.
         let (subcommand, categories) = match action {
@@ -78,6 +91,8 @@ impl Permissions {
             }
             _ => (None, spec.categories),
         };
+        self.check_implied_databases(spec, categories, spec.keys, selected)?;
+        self.check_named_databases(action.named_databases())?;
         if !self.may_run(spec.name, subcommand, categories) {
             return Err(Denied::Command);
         }
@@ -107,6 +122,7 @@ impl Permissions {
 
     pub(crate) fn allows_channel(&self, channel: &[u8]) -> bool {
         self.channels.iter().any(|(_, pattern)| pattern.matches(channel))
+            && !self.is_foreign_channel(channel)
     }
 
     /// As in Redis, a pattern must be one of the user's own, unless the user has all channels.

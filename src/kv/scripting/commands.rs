@@ -91,6 +91,7 @@ pub(super) fn denial(denied: &Denied, user: &[u8], command: &str) -> String {
             let command = command.to_ascii_lowercase().replace(' ', "|");
             &format!("User {user} has no permissions to run the '{command}' command")
         }
+        Denied::Database(_) => "No permissions to access database",
         Denied::Channel(_) => "No permissions to access a channel",
         Denied::Key(_) | Denied::Range(_) | Denied::AllKeys | Denied::Listing => {
             "No permissions to access a key"
@@ -103,7 +104,11 @@ pub(super) fn denial_of_version_6(denied: &Denied) -> String {
     let reason = match denied {
         Denied::Command => "can't run this command or subcommand",
         Denied::Channel(_) => "can't publish to the channel mentioned in the command",
-        Denied::Key(_) | Denied::Range(_) | Denied::AllKeys | Denied::Listing => {
+        Denied::Database(_)
+        | Denied::Key(_)
+        | Denied::Range(_)
+        | Denied::AllKeys
+        | Denied::Listing => {
             "can't access at least one of the keys mentioned in the command arguments"
         }
     };

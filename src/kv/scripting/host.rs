@@ -17,12 +17,12 @@ use crate::kv::access::AclCategory;
 use crate::kv::bytes::{Bytes, parse_integer};
 use crate::kv::cluster::since;
 use crate::kv::commands::{Budget, Failure, Flag, ParseLimits, Spec, StreamRead, TABLE, find};
-use crate::kv::database::Database;
+use crate::kv::database::{Database, DatabaseSet};
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::{Action, Query, ScriptLimits, Statement};
 use crate::kv::rights::{Denied, Permissions};
-use crate::kv::store::{Checkpoint, Claim, Databases, EntryContext};
+use crate::kv::store::{Checkpoint, Claims, Databases, EntryContext, Scope};
 use crate::kv::users::Users;
 
 const READ_ONLY: &str = "ERR Write commands are not allowed from read-only scripts.";
@@ -66,8 +66,8 @@ struct Start {
     execution: Execution,
     log_lines: usize,
     store_bytes: u64,
-    /// `None` below cluster version 7.
-    claim: Option<Claim>,
+    /// `None` below cluster version 7. The claim on a database is added before its first write.
+    claims: Option<Claims>,
     script_time_us: u64,
 }
 
@@ -115,12 +115,14 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         entry.mark();
         footprint.mark();
         let (log_lines, store_bytes) = (log.messages.len(), databases.nominal_bytes(entry.version));
-        let claim = (entry.version >= since::STORE_RESERVE)
-            .then(|| databases.open_claim(caller.limits.store_limit()));
-        claim.inspect(|claim| execution.budget().deliveries.set(claim.deliveries()));
+        let claims = (entry.version >= since::STORE_RESERVE)
+            .then(|| databases.open_claims(caller.limits.store_limit()));
+        if let Some(claims) = &claims {
+            execution.budget().deliveries.set(claims.deliveries());
+        }
         let script_time_us = databases.script_time_us;
         let start =
-            Start { execution: execution.clone(), log_lines, store_bytes, claim, script_time_us };
+            Start { execution: execution.clone(), log_lines, store_bytes, claims, script_time_us };
         ScriptHost {
             execution,
             databases,
@@ -135,9 +137,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 
     /// The outcome of the script that has ended with `result`. After an error it has been undone.
     pub(super) fn finish(mut self, result: Result<RespValue, Limit>) -> Result<Reply, Exceeded> {
-        let has_overfilled_store = result.is_ok() && self.has_overfilled_store();
         let outcome = match result {
-            Ok(_) if has_overfilled_store => Err(Exceeded::Space),
+            Ok(_) if let Err(scope) = self.account_for_growth() => Err(Exceeded::Space(scope)),
             Ok(reply) => self.execution.charge_reply(convert::to_reply(reply)),
             Err(Limit::Steps) if self.budget().has_prices() => Err(Exceeded::Work),
             Err(Limit::Memory) if self.budget().has_prices() => Err(Exceeded::CreatedBytes),
@@ -151,19 +152,43 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         outcome
     }
 
+    /// The database that the script has selected.
+    fn database(&self) -> Database {
+        self.progress.database.unwrap_or(self.caller.database)
+    }
+
     fn budget(&self) -> &Budget {
         self.execution.budget()
     }
 
-    fn has_overfilled_store(&mut self) -> bool {
-        let ScriptLimits { store_bytes_max, reserve_bytes, .. } = self.caller.limits;
+    /// The error says what the script has overfilled.
+    fn account_for_growth(&mut self) -> Result<(), Scope> {
         let has_reserve = self.progress.is_consumer == Some(true) || self.caller.flags.allow_oom;
-        if has_reserve && let Some(claim) = self.start.claim {
-            return !self.databases.close_claim(claim, self.execution.budget().deliveries.get());
-        }
+        let overfilled = match &self.start.claims {
+            Some(claims) if has_reserve => {
+                self.databases.close_claims(claims, self.execution.budget().deliveries.get()).err()
+            }
+            Some(claims) => self.databases.overfilled(claims),
+            None => self.has_overfilled_store_of_version_6(has_reserve).then_some(Scope::Store),
+        };
+        overfilled.map_or(Ok(()), Err)
+    }
+
+    fn has_overfilled_store_of_version_6(&self, has_reserve: bool) -> bool {
+        let ScriptLimits { store_bytes_max, reserve_bytes, .. } = self.caller.limits;
         let bytes_max = store_bytes_max.saturating_add(if has_reserve { reserve_bytes } else { 0 });
         self.start.store_bytes >= bytes_max
             && self.databases.nominal_bytes(self.entry.version) > self.start.store_bytes
+    }
+
+    /// Puts a write under the limits of the databases that it uses.
+    fn claim_databases(&mut self, action: &Action) {
+        let used = DatabaseSet::only(self.database()) | action.named_databases();
+        if let Some(claims) = &mut self.start.claims {
+            self.databases.extend_claims(claims, &self.entry.database_limits, used);
+            let deliveries = &self.execution.budget().deliveries;
+            deliveries.set(deliveries.get().within(claims.deliveries()));
+        }
     }
 
     fn undo(&mut self) {
@@ -197,7 +222,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
                 "ERR {name} command is not allowed with BLOCK option from scripts"
             )));
         }
-        let database = self.progress.database.unwrap_or(self.caller.database);
+        let database = self.database();
         let store = self.databases.get(database);
         // A client's MEMORY USAGE differs between servers, and a script could store it.
         if let Action::Call(call) = &parsed.action
@@ -210,6 +235,9 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let mut written = None;
         if parsed.spec.writes {
             self.admit_write(&parsed)?;
+            if !self.entry.database_limits.is_empty() {
+                self.claim_databases(&parsed.action);
+            }
             let keys = parsed.action.keys();
             if self.budget().has_prices() {
                 let write = cost::charge_write(self.budget(), &parsed, words, bytes)?;
@@ -316,7 +344,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         let Some(permissions) = self.caller.permissions else { return Ok(()) };
         self.charge_for_rights(parsed)?;
         permissions
-            .check(parsed.spec, &parsed.action)
+            .check(parsed.spec, &parsed.action, self.database())
             .map_err(|denied| self.denial(&denied, parsed.full_name()))
     }
 
@@ -356,7 +384,7 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             if needs_space && limits.is_at_max_memory && !flags.allow_oom {
                 return Err(Stop::Error(OUT_OF_MEMORY.into()));
             }
-            let drains = self.start.claim.is_some() && parsed.action.drains();
+            let drains = self.start.claims.is_some() && parsed.action.drains();
             self.progress.is_consumer =
                 Some(!needs_space || parsed.spec.has(Flag::MovesData) || drains);
         }
@@ -389,7 +417,11 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             (Local::Select, [number]) => {
                 let Some(number) = parse_integer(number) else { return Ok(Reply::not_integer()) };
                 let out_of_range = || Stop::Error(InvalidRequest::DatabaseIndex.resp_message());
-                self.progress.database = Some(Database::new(number).ok_or_else(out_of_range)?);
+                let database = Database::new(number).ok_or_else(out_of_range)?;
+                if !self.may_select(database) {
+                    return Err(self.denial(&Denied::Database(Some(database)), local.name()));
+                }
+                self.progress.database = Some(database);
                 Ok(Reply::Ok)
             }
             (Local::Info, sections) => {
@@ -400,6 +432,10 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             (_, [message]) => Ok(Reply::Value(message.clone())),
             _ => Ok(Reply::Text("PONG")),
         }
+    }
+
+    fn may_select(&self, database: Database) -> bool {
+        self.caller.permissions.is_none_or(|it| it.allows_database(database))
     }
 
     fn may_run(&self, local: Local) -> bool {
@@ -426,6 +462,11 @@ impl Host for ScriptHost<'_, '_> {
 
     fn is_permitted(&self, words: &[Bytes]) -> Result<bool, Vec<u8>> {
         let parsed = match Local::named(words, self.entry.version) {
+            Some(Local::Select) if let [_, number] = words => {
+                let database = parse_integer(number).and_then(Database::new);
+                let is_allowed = database.is_none_or(|database| self.may_select(database));
+                return Ok(is_allowed && self.may_run(Local::Select));
+            }
             Some(local) if local.allows(words.len() - 1) => return Ok(self.may_run(local)),
             Some(_) => Err(ParseError::Arity),
             None => self.parse(words),

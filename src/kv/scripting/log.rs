@@ -74,7 +74,7 @@ impl ScriptLog {
             Exceeded::Work | Exceeded::ScriptSteps => StopReason::Time,
             Exceeded::ReplyBytes => StopReason::Reply,
             // The script has run to its end, and a full store has an alert of its own.
-            Exceeded::Space => return,
+            Exceeded::Space(_) => return,
             _ => StopReason::Memory,
         };
         self.stop_counts[reason as usize] += 1;

@@ -126,7 +126,7 @@ impl UserCount {
                 Record::Users { was_ever_protected } => {
                     self.was_ever_protected = was_ever_protected;
                 }
-                Record::User { .. } => self.users += 1,
+                Record::User { .. } | Record::ConfinedUser { .. } => self.users += 1,
                 _ => return false,
             }
             rest = after;

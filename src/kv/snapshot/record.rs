@@ -6,7 +6,7 @@ pub(in crate::kv) use super::byte_slice::ByteSlice;
 use super::reply::ReplyRecord;
 use crate::kv::cluster::{ClusterState, ClusterVersion, MemberBudgets, MemberLimits};
 use crate::kv::collections::{Element, Form, StreamPart};
-use crate::kv::database::Database;
+use crate::kv::database::{Database, DatabaseSet};
 use crate::kv::library::Library;
 use crate::kv::roster;
 use crate::kv::store::leases::LeasePart;
@@ -142,6 +142,14 @@ pub(in crate::kv) enum Record<'a> {
         value: ByteSlice<'a>,
         deadline: u64,
     },
+    /// In place of `User`, if the user does not have `alldbs`.
+    ConfinedUser {
+        name: ByteSlice<'a>,
+        user: Box<User>,
+        databases: DatabaseSet,
+    },
+    /// The reserve beyond the limit of one database.
+    DatabaseReserve(Database, Reserve),
 }
 
 /// A key that holds a collection. A record for each of its elements or parts follows.

@@ -1,11 +1,14 @@
 //! Rebuilds a state machine from the items of a snapshot.
 
+use std::collections::BTreeMap;
+
 use thiserror::Error;
 
 use super::keys::Keys;
 use super::record::{ByteSlice, ENCODING, Record, is_supported};
 use super::reply::ReplyBuilder;
 use crate::kv::cluster::{ClusterState, since};
+use crate::kv::database::Database;
 use crate::kv::dedup::{OnceTable, Sessions};
 use crate::kv::machine::StateMachine;
 use crate::kv::store::{
@@ -73,6 +76,7 @@ pub struct Restore {
     notifications: Notifications,
     script_time_us: u64,
     reserve: Reserve,
+    database_reserves: BTreeMap<Database, Reserve>,
     users: Option<Users>,
     channels: Channels,
     /// The expected state hash, from the last record.
@@ -154,6 +158,7 @@ impl Restore {
         databases.script_time_us = self.script_time_us;
         databases.channels = self.channels;
         databases.reserve = self.reserve;
+        databases.database_reserves = self.database_reserves;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
         let applied_index = applied_index - cluster.index_offset;
         let (script_log, query_work_max) = Default::default();
@@ -276,6 +281,13 @@ impl Restore {
                 let users = self.users.as_mut().ok_or("a record is out of order")?;
                 users.load(name, *user, self.applied_index)
             }
+            Record::ConfinedUser { name: ByteSlice(name), mut user, databases } => {
+                self.advance(Stage::Users)?;
+                ensure(self.cluster.version() >= since::DATABASE_RIGHTS, "a record is too new")?;
+                user.listed_databases = Some(databases);
+                let users = self.users.as_mut().ok_or("a record is out of order")?;
+                users.load(name, *user, self.applied_index)
+            }
             Record::UsersHistory(history) => {
                 self.begin(Stage::Users, Stage::Pairs)?;
                 self.users.as_mut().ok_or("a record is out of order")?.load_history(history)
@@ -310,6 +322,11 @@ impl Restore {
                 self.advance(Stage::Pairs)?;
                 self.reserve = reserve;
                 Ok(())
+            }
+            Record::DatabaseReserve(database, reserve) => {
+                self.advance(Stage::Pairs)?;
+                self.database_reserves.insert(database, reserve);
+                ensure(self.cluster.version() >= since::DATABASE_LIMITS, "a record is too new")
             }
             Record::Notifications { flags } => {
                 self.advance(Stage::Pairs)?;

@@ -61,6 +61,9 @@ pub fn write<E>(
     if machine.databases.reserve.used_bytes != 0 {
         put(&Record::Reserve(machine.databases.reserve))?;
     }
+    for (database, reserve) in &machine.databases.database_reserves {
+        put(&Record::DatabaseReserve(*database, *reserve))?;
+    }
     machine.databases.leases.parts().try_for_each(|part| put(&Record::Leases(part)))?;
     let mut sums = Vec::new();
     for (database, store) in machine.databases() {
@@ -178,9 +181,13 @@ fn subscription_records(machine: &StateMachine) -> impl Iterator<Item = Record<'
 }
 
 fn user_records(users: &Users) -> impl Iterator<Item = Record<'_>> {
-    let each = users.iter().map(|(name, user)| Record::User {
-        name: ByteSlice(name),
-        user: Box::new(User::clone(user)),
+    let each = users.iter().map(|(name, user)| {
+        let name = ByteSlice(name);
+        let user = Box::new(User::clone(user));
+        match user.listed_databases() {
+            Some(databases) => Record::ConfinedUser { name, user, databases },
+            None => Record::User { name, user },
+        }
     });
     let history = (!users.history().is_empty()).then(|| users.history().clone());
     iter::once(Record::Users { was_ever_protected: users.was_ever_protected() })

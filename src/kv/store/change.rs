@@ -12,7 +12,7 @@ use crate::kv::budget::EntryBudget;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::collections::Collection;
-use crate::kv::database::Database;
+use crate::kv::database::{Database, DatabaseSet};
 use crate::kv::request::StoreLimit;
 
 /// A change to one string of database 0. Entries are atomic: a transaction that writes a key twice
@@ -139,6 +139,10 @@ pub(in crate::kv) struct EntryContext<'a> {
     pub(in crate::kv) budget: EntryBudget,
     /// The limit of a write that drains the store.
     pub(in crate::kv) store_limit: Option<StoreLimit>,
+    /// The databases of such a write.
+    pub(in crate::kv) drained_databases: DatabaseSet,
+    /// The limits of single databases, for such a write or a script.
+    pub(in crate::kv) database_limits: Vec<(Database, StoreLimit)>,
     /// The id under which popped elements are held, if they are.
     pub(in crate::kv) pop_id: Option<PopId>,
     /// Who has sent the write. It is not set for a single `Command`, which uses no lease.
@@ -191,6 +195,8 @@ impl<'a> EntryContext<'a> {
             version,
             budget: EntryBudget::default(),
             store_limit: None,
+            drained_databases: DatabaseSet::NONE,
+            database_limits: Vec::new(),
             pop_id: None,
             author: Author::default(),
             database: Database::FIRST,

@@ -4,6 +4,7 @@
 //! to it, and costs nothing until then. It keeps that store when it becomes empty again, because
 //! WATCH needs the tombstones.
 
+use std::collections::BTreeMap;
 use std::{iter, mem};
 
 use super::leases::Leases;
@@ -37,6 +38,8 @@ pub(in crate::kv) struct Databases {
     pub(in crate::kv) functions: FunctionTable,
     pub(in crate::kv) channels: Channels,
     pub(in crate::kv) reserve: Reserve,
+    /// Those of single databases, while they are in use.
+    pub(in crate::kv) database_reserves: BTreeMap<Database, Reserve>,
     pub(in crate::kv) leases: Leases,
     /// The limit on the memory of all tombstones, from cluster version 8 on.
     tombstone_bytes_max: Option<u64>,
@@ -65,6 +68,7 @@ impl From<Store> for Databases {
             functions: FunctionTable::default(),
             channels: Channels::default(),
             reserve: Reserve::default(),
+            database_reserves: BTreeMap::new(),
             leases: Leases::default(),
             tombstone_bytes_max: None,
         }
@@ -136,6 +140,12 @@ impl Databases {
         bytes + streams + self.shared_bytes()
     }
 
+    /// One database's part of that.
+    pub(in crate::kv) fn nominal_bytes_in(&self, database: Database) -> u64 {
+        let store = self.get(database);
+        store.nominal_bytes() + store.totals.overhead_bytes
+    }
+
     /// A store to write to. The changes that `entry` records next are in this database.
     pub(in crate::kv) fn select(
         &mut self,
@@ -197,8 +207,8 @@ impl Databases {
         if !self.scripts.by_digest.is_empty() {
             self.scripts.prune(self.unused.clock.log_ms);
         }
-        if self.reserve.used_bytes > 0 {
-            self.repay_reserve();
+        if self.reserve.used_bytes > 0 || !self.database_reserves.is_empty() {
+            self.repay_reserves();
         }
         if self.leases.is_used() {
             self.leases.clear_results();
@@ -282,7 +292,11 @@ impl Databases {
         let values =
             [self.notifications.bits().into(), self.script_time_us, used_bytes, store_bytes];
         let used = values.into_iter().filter(|value| *value != 0);
-        used.chain(self.lease_hash())
+        let reserves = self.database_reserves.iter().flat_map(|(database, reserve)| {
+            [database.number().into(), reserve.used_bytes, reserve.store_bytes]
+        });
+        used.chain(reserves)
+            .chain(self.lease_hash())
             .chain(self.functions.state_hash())
             .fold(self.stores_hash(), with)
     }

@@ -70,7 +70,7 @@ pub(super) use notifications::Class;
 pub(crate) use notifications::Notifications;
 pub(crate) use patched::PatchedString;
 pub(super) use patched::{COPIED_STRING_BYTES_MAX, Edit, PAGES_DIVISOR};
-pub(super) use reserve::{Claim, Deliveries, Reserve};
+pub(super) use reserve::{Claims, Deliveries, Reserve, Scope};
 pub(super) use scan_order::ScanKey;
 #[cfg(test)]
 pub(super) use scan_order::scan_position;

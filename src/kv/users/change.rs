@@ -8,6 +8,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::{ClusterVersion, since};
+use crate::kv::database::DatabaseSet;
 
 /// A change to the users, from cluster version 6. It takes effect entirely or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -55,6 +57,17 @@ impl fmt::Debug for Secret {
 }
 
 impl UserChange {
+    /// The lowest cluster version whose servers know this change.
+    pub(in crate::kv) fn since(&self) -> ClusterVersion {
+        match self {
+            UserChange::Set { rules, .. } => {
+                rules.iter().map(Rule::since).max().unwrap_or(since::USERS)
+            }
+            UserChange::PeerSecret(_) | UserChange::DemandPeerSecret => since::PEER_SECRET,
+            _ => since::USERS,
+        }
+    }
+
     /// Whether a client asked for the change. A server submits the others on its own authority, so
     /// they do not depend on any user's revision.
     pub fn is_from_client(&self) -> bool {
@@ -98,8 +111,22 @@ pub enum Rule {
     Allow(Commands),
     /// `-name`, `-@category`.
     Deny(Commands),
-    /// `reset`: `resetpass resetkeys resetchannels off -@all`.
+    /// `reset`: `resetpass resetkeys resetchannels alldbs off -@all`.
     Reset,
+    /// Valkey's `alldbs`: gives access to every database, which a new user has.
+    AllDatabases,
+    /// Valkey's `db=1,2` and `resetdbs`: gives access to these databases, and to no other.
+    Databases(DatabaseSet),
+}
+
+impl Rule {
+    /// The lowest cluster version whose servers know this rule.
+    pub(crate) fn since(&self) -> ClusterVersion {
+        match self {
+            Rule::AllDatabases | Rule::Databases(_) => since::DATABASE_RIGHTS,
+            _ => since::USERS,
+        }
+    }
 }
 
 /// The commands that a rule refers to, by lower-case name. Names keep their meaning when a later

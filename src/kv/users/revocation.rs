@@ -6,8 +6,11 @@
 
 use super::{CommandRule, KeyPattern, User};
 
-/// Whether `new` certainly has every right to commands and keys that `old` has.
+/// Whether `new` certainly has every right to commands, keys and databases that `old` has.
 pub(super) fn keeps_rights(old: &User, new: &User) -> bool {
+    if !new.databases().includes(old.databases()) {
+        return false;
+    }
     keeps_commands(old, new) && old.key_patterns().iter().all(|keys| keeps_keys(keys, new))
 }
 

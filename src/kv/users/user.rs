@@ -8,6 +8,7 @@ use crate::config::limits::{
     USER_RULES_MAX,
 };
 use crate::kv::bytes::Bytes;
+use crate::kv::database::DatabaseSet;
 
 /// A user's credentials and rights. The default value is a new user: `off resetchannels -@all`.
 ///
@@ -23,6 +24,9 @@ pub struct User {
     channel_patterns: Vec<Bytes>,
     starts_with_all_commands: bool,
     command_rules: Vec<CommandRule>,
+    /// `None` for `alldbs`. A snapshot has it beside the other fields, and only if it is set.
+    #[serde(skip)]
+    pub(in crate::kv) listed_databases: Option<DatabaseSet>,
 }
 
 impl User {
@@ -87,6 +91,16 @@ impl User {
         &self.command_rules
     }
 
+    /// The databases that the user may use.
+    pub fn databases(&self) -> DatabaseSet {
+        self.listed_databases.unwrap_or(DatabaseSet::ALL)
+    }
+
+    /// Those that `db=` or `resetdbs` has left, or `None` for `alldbs`.
+    pub fn listed_databases(&self) -> Option<DatabaseSet> {
+        self.listed_databases
+    }
+
     /// The user after these rules, with the same id and revision.
     pub(super) fn after(&self, rules: impl IntoIterator<Item = Rule>) -> Result<User, UsersError> {
         let mut user = self.clone();
@@ -124,6 +138,8 @@ impl User {
             Rule::NoCommands => self.reset_commands(false),
             Rule::Allow(commands) => self.add_command_rule(true, commands),
             Rule::Deny(commands) => self.add_command_rule(false, commands),
+            Rule::AllDatabases => self.listed_databases = None,
+            Rule::Databases(databases) => self.listed_databases = Some(databases),
             Rule::Reset => *self = User { id: self.id, revision: self.revision, ..User::default() },
         }
         Ok(())
@@ -191,6 +207,10 @@ impl User {
 
     /// The user as a snapshot holds it.
     pub(super) fn encode(&self) -> Vec<u8> {
-        postcard::to_vec(self).expect("writing to memory cannot fail")
+        let encoded = match self.listed_databases {
+            Some(databases) => postcard::to_vec(&(self, databases)),
+            None => postcard::to_vec(self),
+        };
+        encoded.expect("writing to memory cannot fail")
     }
 }

@@ -38,7 +38,10 @@ fn refusal_to_reply(refusal: Refusal) -> Reply {
             let (used_bytes, limit_bytes) = (space.used_bytes, space.limit_bytes);
             Refused::NoSpace { server: server.0, used_bytes, limit_bytes }.into()
         }
-        Refusal::StoreFull { used_bytes, limit_bytes } => {
+        Refusal::StoreFull { database: Some(database), used_bytes, limit_bytes } => {
+            Refused::DatabaseFull { database: database.number(), used_bytes, limit_bytes }.into()
+        }
+        Refusal::StoreFull { database: None, used_bytes, limit_bytes } => {
             Refused::StoreFull { used_bytes, limit_bytes }.into()
         }
         Refusal::Stopping => Reply::shutdown(),

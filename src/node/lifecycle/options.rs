@@ -1,8 +1,11 @@
 //! Turns the configuration, in milliseconds and bytes, into the options of the server's parts.
 
+use std::collections::BTreeMap;
+
 use crate::config::ServerConfig;
 use crate::config::limits::{self, TICK_MS};
 use crate::config::memory::{MemoryPlan, Pool, is_set};
+use crate::kv::database::Database;
 use crate::raft;
 use crate::raft::types::ServerId;
 use crate::server::{ScaledThresholds, gateway};
@@ -40,8 +43,14 @@ pub fn server_options(
         backoff_ticks: 2,
         forward_bytes_max: limits::FORWARD_BYTES_MAX,
         store_bytes_max: plan.bytes(Pool::Store),
+        database_bytes_max: database_limits(config),
     };
     (raft_options, gateway_options)
+}
+
+fn database_limits(config: &ServerConfig) -> BTreeMap<Database, u64> {
+    let database = |number| Database::try_from(number).expect("the file has been validated");
+    config.limits.database_limits().map(|(number, bytes)| (database(number), bytes)).collect()
 }
 
 /// If writes timed out before they were resent, one lost message would fail all later writes.

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use crate::config::limits::{ACL_LOG_ENTRIES_MAX, ACL_LOG_GROUPING_MS, ACL_LOG_TEXT_BYTES_MAX};
 use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::reply::{integer, map, text};
 use crate::protocol::commands::permission::CommandId;
 use crate::protocol::types::{InvalidRequest, Reply, excerpt};
@@ -16,6 +17,8 @@ const UNTRACKED_FIELDS: &str = "age=0 idle=0 db=0 sub=0 psub=0 multi=-1 qbuf=0 q
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::protocol) enum Forbidden {
     Command(CommandId),
+    /// A database that this command names, or else one that it implies.
+    Database(CommandId, Option<Database>),
     Key(Bytes),
     /// A channel, or a pattern of channels.
     Channel(Bytes),
@@ -33,6 +36,7 @@ impl Forbidden {
         const KEY: &str = "No permissions to access a key";
         InvalidRequest::no_permission(&match self {
             Forbidden::Command(_) => self.explain(user),
+            Forbidden::Database(..) => "No permissions to access database".to_owned(),
             Forbidden::Key(_) => KEY.to_owned(),
             Forbidden::Channel(_) => "No permissions to access a channel".to_owned(),
             Forbidden::Range(_) => {
@@ -50,6 +54,7 @@ impl Forbidden {
     pub(in crate::protocol) fn error_at_exec(&self) -> InvalidRequest {
         let reason = match self {
             Forbidden::Command(_) => "no permission to execute the command or subcommand",
+            Forbidden::Database(..) => "no permission to access the database",
             _ => "no permission to touch the specified keys",
         };
         InvalidRequest::no_permission(&format!(
@@ -62,6 +67,8 @@ impl Forbidden {
     pub(in crate::protocol) fn explain(&self, user: &[u8]) -> String {
         let action = match self {
             Forbidden::Command(id) => format!("run the '{}' command", id.name()),
+            Forbidden::Database(_, Some(database)) => format!("access database {database}"),
+            Forbidden::Database(id, None) => format!("access database {}", id.spec().name),
             Forbidden::Key(key) => format!("access the '{}' key", excerpt(key)),
             Forbidden::Channel(name) => format!("access the '{}' channel", excerpt(name)),
             Forbidden::Range(from) => format!("read every key in the range at '{}'", excerpt(from)),
@@ -101,6 +108,8 @@ impl Denial {
         let (reason, object) = match forbidden {
             None => ("auth", "AUTH".into()),
             Some(Forbidden::Command(id)) => ("command", id.name().into()),
+            Some(Forbidden::Database(_, Some(named))) => ("database", named.to_string().into()),
+            Some(Forbidden::Database(id, None)) => ("database", id.name().into()),
             Some(Forbidden::Key(key) | Forbidden::Range(key)) => ("key", cut(key)),
             Some(Forbidden::Channel(name)) => ("channel", cut(name)),
             Some(Forbidden::AllKeys(_) | Forbidden::QueuedListing(_)) => ("key", "*".into()),
@@ -119,7 +128,7 @@ impl Denial {
         self
     }
 
-    /// `auth`, `command`, `key` or `channel`.
+    /// `auth`, `command`, `database`, `key` or `channel`.
     pub fn reason(&self) -> &'static str {
         self.event.reason
     }

@@ -7,8 +7,9 @@
 use sha1_smol::Sha1;
 
 use crate::config::limits::GENERATED_PASSWORD_BITS_MAX;
+use crate::kv::database::DatabaseSet;
 use crate::kv::reply::{map, text};
-use crate::kv::users::{KeyPattern, PasswordHash, User, Users};
+use crate::kv::users::{KeyPattern, PasswordHash, Rule, User, Users};
 use crate::protocol::types::Reply;
 
 /// The length of a password's identifier, in hexadecimal digits.
@@ -28,14 +29,18 @@ pub(crate) fn list(users: &Users) -> Reply {
 pub(crate) fn get_user(users: &Users, name: &[u8]) -> Reply {
     let Some(user) = users.get(name) else { return Reply::Nothing };
     let passwords = user.passwords().iter().map(|hash| text(&identifier(hash)));
-    map([
+    let fields = [
         ("flags", Reply::List(flags(user).map(text).collect())),
         ("passwords", Reply::List(passwords.collect())),
         ("commands", text(&commands(user).join(&b' '))),
         ("keys", text(&keys(user).join(&b' '))),
         ("channels", text(&channels(user).join(&b' '))),
         ("selectors", Reply::List(Vec::new())),
-    ])
+    ];
+    // Valkey's field comes last, and only if it says something, because some clients of Redis read
+    // the others by position.
+    let databases = user.listed_databases().map(|listed| ("databases", text(&databases(listed))));
+    map(fields.into_iter().chain(databases))
 }
 
 /// ACL GENPASS bits: hexadecimal digits from `random`, which must come from a secure generator.
@@ -56,6 +61,7 @@ fn describe(name: &[u8], user: &User) -> Vec<u8> {
         words.push(b"resetchannels".to_vec());
     }
     words.extend(channels(user));
+    words.extend(user.listed_databases().map(|it| Rule::Databases(it).to_string().into()));
     words.extend(commands(user));
     words.join(&b' ')
 }
@@ -91,4 +97,9 @@ fn keys(user: &User) -> Vec<Vec<u8>> {
 
 fn channels(user: &User) -> Vec<Vec<u8>> {
     user.channel_patterns().iter().map(|pattern| [b"&", &pattern[..]].concat()).collect()
+}
+
+/// `db=1,2`, or nothing for no database.
+fn databases(listed: DatabaseSet) -> String {
+    if listed.is_empty() { String::new() } else { format!("db={listed}") }
 }

@@ -5,6 +5,7 @@ use std::sync::{Arc, LazyLock};
 use super::denial::Forbidden;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::Flag;
+use crate::kv::database::Database;
 use crate::kv::rights::{Permissions, Target};
 use crate::kv::users::{DEFAULT_USER, User, Users};
 use crate::protocol::commands::SubscriptionKind;
@@ -34,6 +35,7 @@ impl Rights {
             commands.set(id, is_allowed || id.has(Flag::IsAlwaysAllowed));
         }
         let is_unrestricted = permissions.keys.allows_all(KeyAccess::ReadAndWrite)
+            && permissions.allows_all_databases()
             && permissions.allows_channel_pattern(b"*")
             && CommandId::all().all(|id| commands.contains(id));
         let (name, id, revision) = (name.into(), user.id(), user.revision());
@@ -82,7 +84,7 @@ impl Rights {
     pub(crate) fn may_back_up(&self) -> bool {
         let mut parts =
             CommandId::find(b"BACKUP").into_iter().flat_map(CommandId::with_subcommands);
-        parts.all(|id| self.commands.contains(id))
+        parts.all(|id| self.commands.contains(id)) && self.permissions.allows_all_databases()
     }
 
     /// Whether the user may run MONITOR, which shows the requests of all clients.
@@ -90,13 +92,25 @@ impl Rights {
         self.may_run("MONITOR")
     }
 
-    /// Whether the user may run SCAN and GET, which together show keys and their values.
+    /// Whether the user may run SCAN and GET, which together show the keys of database 0.
     pub(crate) fn may_browse_keys(&self) -> bool {
         self.may_run("SCAN") && self.may_run("GET")
     }
 
+    /// Whether a new connection of the user may run this command.
     fn may_run(&self, command: &str) -> bool {
-        CommandId::find(command.as_bytes()).is_some_and(|id| self.commands.contains(id))
+        let id = CommandId::find(command.as_bytes());
+        id.is_some_and(|id| self.check_command_in(id, Database::FIRST).is_ok())
+    }
+
+    /// Whether the user has this database.
+    pub(crate) fn may_use(&self, database: Database) -> bool {
+        self.permissions.allows_database(database)
+    }
+
+    /// Whether a message on this channel must be withheld, even if it matches a subscribed pattern.
+    pub(crate) fn is_foreign_channel(&self, channel: &[u8]) -> bool {
+        self.permissions.is_foreign_channel(channel)
     }
 
     /// Whether the user's key patterns allow reading this key.
@@ -120,10 +134,10 @@ impl Rights {
     }
 
     /// Whether a running `FEED prefix` may go on under these rights. The error ends it.
-    pub(crate) fn check_feed_prefix(&self, prefix: &[u8]) -> Result<(), Reply> {
+    pub(crate) fn check_feed_prefix(&self, database: Database, prefix: &[u8]) -> Result<(), Reply> {
         let feed = CommandId::find(b"FEED").expect("FEED is in the table");
         let result = self
-            .check_command(feed)
+            .check_command_in(feed, database)
             .and_then(|()| self.check_target(feed, Target::Prefix(&prefix.into())));
         result.map_err(|forbidden| forbidden.error(&self.name).into())
     }

@@ -1,25 +1,26 @@
-//! The rules of ACL SETUSER, in the syntax of Redis 7.
+//! The rules of ACL SETUSER, in the syntax of Redis 7, and Valkey's rules for databases.
 //!
 //! A word that is not a valid rule may be a password without its `>`. So an error names a rule by
-//! its position, unless it is plainly a command or category.
+//! its position, unless it is plainly about commands or databases.
 
 use super::{AclCategory, CommandId, redis_only};
 use crate::config::limits::ACL_PASSWORD_BYTES_MAX;
 use crate::kv::bytes::{Bytes, from_hex};
 use crate::kv::commands::is;
+use crate::kv::database::{Database, DatabaseSet};
 use crate::kv::users::{Commands, KeyPattern, Rule};
 use crate::protocol::types::{Credential, InvalidRequest, ParsedRule, excerpt};
 
 const SYNTAX: &str = "Syntax error";
 const UNKNOWN_NAME: &str = "Unknown command or category name in ACL; correct it, or leave \
                             the rule out if only another server has that name";
-const DATABASES: &str = "Rights to single databases are not supported; use key patterns instead";
+const BAD_DATABASE: &str = "The provided database ID is out of range";
 const SELECTOR: &str = "Selectors are not supported; create one user for each set of rights";
 const BLANK: &str = "Syntax error: a pattern cannot contain spaces or null characters; use ?";
 const BAD_HASH: &str = "The password hash must be exactly 64 characters and contain only lowercase \
                         hexadecimal characters; the identifiers that ACL LIST shows are not hashes";
 
-const KEYWORDS: [(&str, Rule); 13] = [
+const KEYWORDS: [(&str, Rule); 15] = [
     ("on", Rule::On),
     ("off", Rule::Off),
     ("nopass", Rule::NoPassword),
@@ -33,11 +34,13 @@ const KEYWORDS: [(&str, Rule); 13] = [
     ("nocommands", Rule::NoCommands),
     ("-@all", Rule::NoCommands),
     ("reset", Rule::Reset),
+    ("alldbs", Rule::AllDatabases),
+    ("resetdbs", Rule::Databases(DatabaseSet::NONE)),
 ];
 
 /// Valid in Redis or Valkey, and about features that this server does not have.
-const WITHOUT_EFFECT: [&str; 5] =
-    ["", "sanitize-payload", "skip-sanitize-payload", "clearselectors", "alldbs"];
+const WITHOUT_EFFECT: [&str; 4] =
+    ["", "sanitize-payload", "skip-sanitize-payload", "clearselectors"];
 
 /// Parses all the rules, or none.
 pub fn parse(words: &[Bytes]) -> Result<Vec<ParsedRule>, InvalidRequest> {
@@ -45,7 +48,7 @@ pub fn parse(words: &[Bytes]) -> Result<Vec<ParsedRule>, InvalidRequest> {
         (1..).zip(words).filter(|(_, word)| !WITHOUT_EFFECT.iter().any(|it| is(word, it)));
     let rules = effective.map(|(number, word): (usize, _)| {
         parse_rule(word).map_err(|why| {
-            let rule = match is_command_rule(word) {
+            let rule = match is_command_rule(word) || database_list(word).is_some() {
                 true => format!("'{}'", excerpt(word)),
                 false => format!("number {number}"),
             };
@@ -77,10 +80,28 @@ fn parse_rule(word: &[u8]) -> Result<ParsedRule, String> {
         [b'+', rest @ ..] => Rule::Allow(commands(rest).ok_or(UNKNOWN_NAME)?),
         [b'-', rest @ ..] => Rule::Deny(commands(rest).ok_or(UNKNOWN_NAME)?),
         [b'(', ..] => return Err(SELECTOR.to_owned()),
-        _ if word.starts_with(b"db=") || is(word, "resetdbs") => return Err(DATABASES.to_owned()),
+        _ if let Some(numbers) = database_list(word) => Rule::Databases(databases(numbers)?),
         _ => return Err(SYNTAX.to_owned()),
     };
     Ok(ParsedRule::Plain(rule))
+}
+
+/// What follows `db=`.
+fn database_list(word: &[u8]) -> Option<&[u8]> {
+    word.split_at_checked(3).filter(|(start, _)| is(start, "db=")).map(|(_, numbers)| numbers)
+}
+
+/// As in Valkey, a number need not be that of an existing database.
+fn databases(list: &[u8]) -> Result<DatabaseSet, &'static str> {
+    let mut databases = DatabaseSet::NONE;
+    for number in str::from_utf8(list).map_err(|_| SYNTAX)?.split(',') {
+        let number: i128 = number.parse().map_err(|_| SYNTAX)?;
+        let number = i32::try_from(number).ok().filter(|it| *it >= 0).ok_or(BAD_DATABASE)?;
+        if let Some(database) = Database::new(number.into()) {
+            databases = databases | DatabaseSet::only(database);
+        }
+    }
+    Ok(databases)
 }
 
 fn password(password: &[u8]) -> Result<Credential, String> {

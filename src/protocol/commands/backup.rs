@@ -9,7 +9,7 @@ use crate::protocol::types::{AdminCommand, InvalidRequest};
 pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     since V1 in Server;
     "BACKUP" "BEGIN index|READ index offset count", between(2, 4), Server(backup),
-        [Admin Slow Dangerous] [All(Read)] + ForOperators,
+        [Admin Slow Dangerous] [All(Read)] + ReachesAllDatabases + ForOperators,
         "reads a snapshot that covers at least this index",
         "BEGIN" exactly(1) [Admin Slow Dangerous],
         "READ" exactly(3) [Admin Slow Dangerous],

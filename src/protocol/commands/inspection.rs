@@ -16,7 +16,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
     "SLOWLOG" "GET|LEN|RESET|HELP [count]", at_least(1), Server(slow_log),
         [Slow] [Keyless],
         "shows or forgets the latest slow requests to this server",
-        "GET" between(0, 1) [Admin Slow Dangerous],
+        "GET" between(0, 1) [Admin Slow Dangerous] + ReachesAllDatabases,
         "LEN" exactly(0) [Admin Slow Dangerous],
         "RESET" exactly(0) [Admin Slow Dangerous],
         "HELP" exactly(0) [Slow],
@@ -28,7 +28,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
             "arguments, and the client's address and name. CONFIG GET slowlog-* has the settings.",
         ];
     "MONITOR" "", exactly(0), Server(|_, _| introspect(Introspection::Monitor)),
-        [Admin Slow Dangerous] [Keyless],
+        [Admin Slow Dangerous] [Keyless] + ReachesAllDatabases,
         "streams the requests that this server receives",
         help: &[
             "Each line has the time, the database, the client's address and the arguments.",

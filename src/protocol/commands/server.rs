@@ -55,7 +55,7 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
             "errorstats, cluster, raft and keyspace. INFO all adds commandstats.",
         ];
     "LOG" "index [count]", between(1, 2), Server(log),
-        [Admin Slow Dangerous] [All(Read)] + ForOperators,
+        [Admin Slow Dangerous] [All(Read)] + ReachesAllDatabases + ForOperators,
         "shows entries of the replicated log, starting at this index",
         help: &[
             "Returns one line per entry (10 by default, at most 100): index, term, log time and",

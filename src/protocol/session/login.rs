@@ -147,7 +147,7 @@ impl Session {
         if arguments.is_empty() {
             return Reply::err("ACL DRYRUN takes a user and a command");
         }
-        let checker = Checker::new(&rights, false);
+        let checker = Checker::new(&rights, self.queued_database(), false);
         let context = Context { guard: Some(&checker), has_users: true, ..self.context() };
         let parsed = commands::parse(&arguments, &context);
         match checker.into_forbidden() {
@@ -168,7 +168,7 @@ impl Session {
         words: &[Bytes],
     ) -> Result<(CommandId, Invocation), InvalidRequest> {
         let rights = self.login.restrictions().expect("the user is restricted");
-        let checker = Checker::new(rights, self.transaction.is_open());
+        let checker = Checker::new(rights, self.queued_database(), self.transaction.is_open());
         let context = Context { guard: Some(&checker), ..self.context() };
         let parsed = commands::parse_found(envelope.command, words, &context);
         let Some(forbidden) = checker.into_forbidden() else { return parsed };

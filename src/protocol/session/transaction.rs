@@ -173,9 +173,9 @@ impl Transaction {
     }
 
     /// The keys that guard the next EXEC.
-    pub fn watched_keys(&self) -> impl Iterator<Item = &Bytes> {
-        let restored = self.restored.iter().map(|(_, watch)| &watch.key);
-        self.watched.keys().map(|(_, key)| key).chain(restored)
+    pub fn watched_keys(&self) -> impl Iterator<Item = (Database, &Bytes)> {
+        let restored = self.restored.iter().map(|(database, watch)| (*database, &watch.key));
+        self.watched.keys().map(|(database, key)| (*database, key)).chain(restored)
     }
 
     /// EXEC: returns the proposal and the local steps, or `None` if nothing was queued or watched.

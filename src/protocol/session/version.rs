@@ -11,8 +11,10 @@ use super::admit::{Envelope, Profile};
 use super::sentinel::Mode;
 use super::{Incoming, Session, Step};
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::ClusterVersion;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::commands::Flag;
+use crate::kv::users::Rule;
+use crate::protocol::acl::{AclCommand, ParsedRule};
 use crate::protocol::commands::{self, CommandId, Context, Invocation, SessionCommand};
 use crate::protocol::types::{ClientRequest, InvalidRequest, Reply, ServerCommand};
 use crate::protocol::wire::Protocol;
@@ -112,6 +114,12 @@ impl Session {
     fn missing_version(&self, invocation: &Invocation) -> Option<ClusterVersion> {
         let is_queued = self.transaction.is_open();
         let needed = match invocation {
+            Invocation::Request(ClientRequest::Server(ServerCommand::Acl(
+                AclCommand::SetUser { rules, .. },
+            ))) => {
+                let confines = |rule: &_| matches!(rule, ParsedRule::Plain(Rule::Databases(_)));
+                rules.iter().any(confines).then_some(since::DATABASE_RIGHTS)?
+            }
             Invocation::Request(request) => {
                 let is_appended = matches!(request, ClientRequest::Write(_)) && !is_queued;
                 let versions = request.statements().iter().map(|it| it.action.since());

@@ -216,6 +216,7 @@ pub fn words(text: &str) -> Vec<u8> {
 /// The steps that a session yields for this input followed by end-of-file.
 pub fn steps(input: impl AsRef<[u8]>) -> Vec<Step> {
     let mut session = Session::new(7, String::new(), low_limits());
+    session.set_cluster_version(ClusterVersion::LATEST);
     session.push(input.as_ref());
     let mut found = Vec::new();
     while let Some(incoming) = next_request(&mut session) {

@@ -1,6 +1,7 @@
 //! What the gateway returns for a request.
 
 use super::{ClientId, Slot, Space};
+use crate::kv::database::Database;
 use crate::kv::reply::{ReadResult, Reply, SlowQuery};
 use crate::raft::types::ServerId;
 
@@ -65,8 +66,10 @@ pub enum Refusal {
         /// That server's last reported disk usage.
         space: Space,
     },
-    /// The store has reached its memory limit.
+    /// The store, or a database, has reached its memory limit.
     StoreFull {
+        /// The database, if the limit is its own.
+        database: Option<Database>,
         /// The memory in use.
         used_bytes: u64,
         /// The limit.

@@ -170,8 +170,11 @@ impl Gateway {
     }
 
     /// Adds an admitted request to the totals.
-    pub(super) fn charge(&mut self, Footprint { bytes, growth, .. }: Footprint) {
+    pub(super) fn charge(&mut self, Footprint { bytes, growth, databases, .. }: Footprint) {
         self.pending_growth += growth;
+        for database in (databases & self.limited_databases).iter() {
+            self.pending_database_growth[database.position()] += growth; // ext::growth
+        }
         if is_small(growth) {
             self.pending_small_growth += growth; // ext::growth
         }
@@ -183,8 +186,11 @@ impl Gateway {
         assert!(self.pending_bytes <= bytes_max, "admitted requests stay within the limit");
     }
 
-    fn release(&mut self, Footprint { bytes, growth, .. }: Footprint) {
+    fn release(&mut self, Footprint { bytes, growth, databases, .. }: Footprint) {
         self.pending_growth -= growth;
+        for database in (databases & self.limited_databases).iter() {
+            self.pending_database_growth[database.position()] -= growth; // ext::growth
+        }
         if is_small(growth) {
             self.pending_small_growth -= growth; // ext::growth
         }

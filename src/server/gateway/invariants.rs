@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use super::client::{ClientState, Stage};
 use super::ext::growth::is_small;
 use super::{ClientId, Gateway, RequestKind, Slot, is_large};
+use crate::config::limits::DATABASES;
 use crate::kv::request::Growth;
 
 impl Gateway {
@@ -26,6 +27,7 @@ impl Gateway {
     fn check_totals(&self) {
         let (mut requests, mut bytes, mut large_bytes) = (0, 0, 0);
         let (mut growth, mut small_growth) = (Growth::NONE, Growth::NONE);
+        let mut database_growth = [Growth::NONE; DATABASES];
         for (_, request) in self.clients.values().flat_map(|state| state.pending.iter()) {
             requests += 1;
             if request.stage != Stage::Waiting {
@@ -33,6 +35,9 @@ impl Gateway {
                 bytes += charged_bytes;
                 large_bytes += if is_large(request.footprint.bytes) { charged_bytes } else { 0 };
                 growth += request.footprint.growth;
+                for database in (request.footprint.databases & self.limited_databases).iter() {
+                    database_growth[database.position()] += request.footprint.growth;
+                }
                 if is_small(request.footprint.growth) {
                     small_growth += request.footprint.growth;
                 }
@@ -43,6 +48,7 @@ impl Gateway {
         assert_eq!(self.pending_large_bytes, large_bytes, "every large request is counted");
         assert_eq!(self.pending_growth, growth, "the growth of every admitted write is counted");
         assert_eq!(self.pending_small_growth, small_growth, "every small write is counted");
+        assert_eq!(self.pending_database_growth, database_growth, "it is counted in its database");
     }
 
     /// A client that has lost its turn would wait until its deadline.

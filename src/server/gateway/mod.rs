@@ -83,6 +83,8 @@ use self::request::Footprint;
 pub use self::request::{ClientId, Slot};
 pub(crate) use self::request::{PendingRead, Request, RequestKind, is_large};
 use self::writes::Writes;
+use crate::config::limits::DATABASES;
+use crate::kv::database::DatabaseSet;
 use crate::kv::request::{Cost, Growth};
 use crate::raft::types::{Index, ServerId, Term};
 use crate::server::coverage::{self, Branch};
@@ -125,6 +127,10 @@ pub struct Gateway {
     pending_growth: Growth,
     /// The part of `pending_growth` that small writes can add.
     pending_small_growth: Growth,
+    /// The part of `pending_growth` in each of the `limited_databases`.
+    pending_database_growth: [Growth; DATABASES],
+    /// The keys of `Options::database_bytes_max`.
+    limited_databases: DatabaseSet,
     backpressure: Backpressure,
     throttle: WriteThrottle,
     writes: Writes,
@@ -144,6 +150,7 @@ pub struct Gateway {
 impl Gateway {
     /// Creates the gateway of server `id`. `incarnation` must differ at every start of the server.
     pub fn new(id: ServerId, incarnation: u64, options: Options) -> Gateway {
+        let limited_databases = options.database_bytes_max.keys().copied().collect();
         Gateway {
             id,
             incarnation,
@@ -165,6 +172,8 @@ impl Gateway {
             pending_large_bytes: 0,
             pending_growth: Growth::NONE,
             pending_small_growth: Growth::NONE,
+            pending_database_growth: [Growth::NONE; DATABASES],
+            limited_databases,
             backpressure: Backpressure::default(),
             throttle: WriteThrottle::default(),
             writes: Writes::default(),
@@ -208,20 +217,27 @@ impl Gateway {
 
     /// A cheap first test. It is false for a request of a usual size on a healthy server, which is
     /// never refused.
-    fn may_refuse(&self, Footprint { bytes, .. }: Footprint) -> bool {
+    fn may_refuse(&self, Footprint { bytes, databases, .. }: Footprint) -> bool {
         let is_unavailable =
             self.stopping || self.leader_wait_expired || self.behind_since.is_some();
-        let lacks_space = self.store_is_full() || self.space.full_server.is_some();
+        let lacks_space =
+            self.store_is_full() || self.space.full_server.is_some() || self.is_limited(databases);
         is_unavailable || lacks_space || is_large(bytes) || bytes > self.options.pending_bytes_max
     }
 
     /// A cheap first test. It is false if no request waits and this request is well within the
     /// limits, so that it need not wait either.
-    fn is_busy(&self, Footprint { bytes, growth, .. }: Footprint) -> bool {
+    fn is_busy(&self, Footprint { bytes, growth, databases, .. }: Footprint) -> bool {
         let growth_bytes = (self.pending_growth + growth).bytes_in(self.space.store_bytes);
         !self.backpressure.turns.is_empty()
             || self.pending_bytes + bytes > self.options.pending_bytes_max
             || growth_bytes > self.options.store_bytes_max / ext::growth::LIMIT_DIVISOR
+            || self.is_limited(databases)
+    }
+
+    /// Whether any of these databases has a limit of its own.
+    fn is_limited(&self, databases: DatabaseSet) -> bool {
+        !(databases & self.limited_databases).is_empty()
     }
 
     pub(crate) fn incarnation(&self) -> u64 {
@@ -347,7 +363,7 @@ impl Gateway {
 
     /// Whether the store has reached its memory limit.
     pub fn store_is_full(&self) -> bool {
-        self.space.store_bytes >= self.options.store_bytes_max
+        self.store_usage().is_full()
     }
 
     /// Whether no server is known to be low on disk space.

@@ -1,6 +1,9 @@
 //! The gateway's limits and timeouts.
 
+use std::collections::BTreeMap;
+
 use crate::config::limits;
+use crate::kv::database::Database;
 
 /// The gateway's limits and timeouts. Each must be at least 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +21,8 @@ pub struct Options {
     pub forward_bytes_max: usize,
     /// The store's memory use above which writes that could grow it are refused.
     pub store_bytes_max: u64,
+    /// The same for each database that has a limit of its own.
+    pub database_bytes_max: BTreeMap<Database, u64>,
 }
 
 impl Default for Options {
@@ -30,6 +35,7 @@ impl Default for Options {
             backoff_ticks: 2,
             forward_bytes_max: limits::FORWARD_BYTES_MAX,
             store_bytes_max: u64::MAX,
+            database_bytes_max: BTreeMap::new(),
         }
     }
 }

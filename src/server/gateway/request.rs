@@ -1,6 +1,7 @@
 //! A request as the gateway takes it.
 
 use crate::config::limits::USUAL_REQUEST_BYTES_MAX;
+use crate::kv::database::DatabaseSet;
 use crate::kv::request::{Annotations, Cost, Growth, Proposal, Statement, WorkKind, encoding};
 use crate::kv::users::UserChange;
 use crate::raft::types::{Command, Index};
@@ -55,6 +56,8 @@ pub(super) struct Footprint {
     pub(super) bytes: usize,
     /// The most that the request can add to the store.
     pub(super) growth: Growth,
+    /// The databases that it can add to.
+    pub(super) databases: DatabaseSet,
     /// `WorkKind::NONE` unless the request is a write that may be slow to apply.
     pub(super) kind: WorkKind,
 }
@@ -87,6 +90,7 @@ impl Request {
         if annotations.limit.is_some() {
             // No gateway refuses it for lack of space, because the state machine applies the limit.
             cost.growth = Growth::NONE;
+            cost.growing_databases = DatabaseSet::NONE;
         }
         cost.is_held_pop = annotations.hold.is_some();
         let command = Command(encoding::encode_annotated(proposal, revision, annotations));
@@ -130,6 +134,7 @@ impl Request {
             }
             _ => (self.cost.bytes, Growth::NONE, WorkKind::NONE),
         };
-        Footprint { bytes: BOOKKEEPING_BYTES + bytes, growth, kind }
+        let databases = self.cost.growing_databases;
+        Footprint { bytes: BOOKKEEPING_BYTES + bytes, growth, databases, kind }
     }
 }

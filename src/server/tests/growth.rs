@@ -2,7 +2,8 @@
 
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
-use crate::kv::request::{Command, Condition, Proposal, Query};
+use crate::kv::database::Database;
+use crate::kv::request::{Action, Command, Condition, Proposal, Query, Statement};
 use crate::raft::types::Term;
 use crate::server::StoreStats;
 use crate::server::gateway::{Answer, ClientId, Gateway, Options, Refusal, Slot};
@@ -140,4 +141,29 @@ fn ordinary_writes_do_not_wait_even_in_a_nearly_full_store() {
     (0..200).for_each(|slot| gateway.submit_request(ALICE, Slot(slot), write(set(slot))));
     apply_all(&mut gateway, &mut StateMachine::default());
     assert_eq!(gateway.pending_requests(), 0);
+}
+
+#[test]
+fn a_write_that_waits_for_the_window_of_its_database_holds_up_no_other_database() {
+    let limited = Database::new(1).expect("it exists");
+    let database_bytes_max = [(limited, LIMIT_BYTES)].into();
+    let options = Options { database_bytes_max, ..Options::default() };
+    let mut gateway = Gateway::new(US, INCARNATION, options);
+    gateway.observe_leader(Some(US), Term(1));
+    let large = |database| {
+        let value = Bytes::from(vec![0; MIB as usize]);
+        let action = Action::Command(Command::set(key(0), value, Condition::Always));
+        write(Proposal::Single(Statement { database, action }))
+    };
+    for slot in 0..4 {
+        gateway.submit_request(ALICE, Slot(slot), large(limited));
+        gateway.submit_request(BOB, Slot(slot), large(Database::FIRST));
+    }
+    let mut machine = StateMachine::default();
+    apply_all(&mut gateway, &mut machine);
+    let answered = Vec::from_iter(gateway.drain_answers().iter().map(|it| it.client));
+    assert_eq!(answered, [ALICE, BOB, BOB, BOB, BOB]);
+    while gateway.pending_requests() > 0 {
+        apply_all(&mut gateway, &mut machine);
+    }
 }

@@ -60,7 +60,11 @@ fn a_full_store_refuses_only_writes_that_could_grow_it() {
         let answers = gateway.drain_answers();
         answers.into_iter().map(|it| (it.slot.0, it.answer)).collect::<Vec<_>>()
     };
-    let full = Refusal::StoreFull { used_bytes: 1000, limit_bytes: options().store_bytes_max };
+    let full = Refusal::StoreFull {
+        database: None,
+        used_bytes: 1000,
+        limit_bytes: options().store_bytes_max,
+    };
     assert_eq!(refused(999, 0), []);
     assert_eq!(refused(1000, 3), [(3, Answer::Refused(full))]);
     assert_eq!(refused(999, 6), []);

@@ -35,6 +35,7 @@ pub fn options() -> Options {
         backoff_ticks: 2,
         forward_bytes_max: 10_000,
         store_bytes_max: 1000,
+        ..Options::default()
     }
 }
 

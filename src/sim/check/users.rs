@@ -163,7 +163,10 @@ impl Model {
             UserChange::Set { name, rules } => {
                 let rights = self.rights.entry(name.clone()).or_default();
                 for rule in rules {
-                    if matches!(rule, Rule::Deny(_) | Rule::ResetKeys | Rule::Reset) {
+                    if matches!(
+                        rule,
+                        Rule::Deny(_) | Rule::ResetKeys | Rule::Reset | Rule::Databases(_)
+                    ) {
                         self.restricted_at.insert(name.clone(), index);
                     }
                     match rule {
@@ -173,6 +176,8 @@ impl Model {
                         Rule::ResetKeys => rights.keys.clear(),
                         Rule::AddPassword(it) => drop(rights.passwords.insert(it.hash[0])),
                         Rule::ResetPasswords => rights.passwords.clear(),
+                        Rule::AllDatabases => rights.databases = None,
+                        Rule::Databases(databases) => rights.databases = Some(databases),
                         Rule::Reset => *rights = Rights::default(),
                         _ => {}
                     }

@@ -85,7 +85,7 @@ impl Scenario {
             raft.snapshots.chunk_bytes *= 20;
             raft.snapshots.window_bytes_max *= 20;
         }
-        let gateway = draw_gateway_options(&mut random);
+        let gateway = draw_gateway_options(&mut random, seed);
         let network = NetworkProfile::draw(&mut random, kinds);
         let mut disk = DiskProfile::draw(&mut random, kinds);
         disk.reservation = draw_reservation(&mut Random::stream(seed, stream::RESERVATION));

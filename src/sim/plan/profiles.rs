@@ -8,6 +8,7 @@ use crate::raft::SnapshotOptions;
 use crate::server::gateway;
 use crate::sim::base::{Micros, PerTenThousand, Random, stream};
 use crate::sim::nemesis::Kinds;
+use crate::sim::workload::database_limits;
 use crate::storage::journal::reserve::Reservation;
 
 /// How the network behaves.
@@ -116,7 +117,7 @@ pub(super) fn draw_raft_options(random: &mut Random, seed: u64) -> raft::Options
     }
 }
 
-pub(super) fn draw_gateway_options(random: &mut Random) -> gateway::Options {
+pub(super) fn draw_gateway_options(random: &mut Random, seed: u64) -> gateway::Options {
     let pending_bytes_max = random.pick(&[1_000, 20_000, 1_000_000]);
     let deadline_ticks = random.between(20, 200);
     gateway::Options {
@@ -126,6 +127,7 @@ pub(super) fn draw_gateway_options(random: &mut Random) -> gateway::Options {
         backoff_ticks: random.between(1, 5),
         forward_bytes_max: random.pick(&[64, 1_000, 100_000]),
         store_bytes_max: u64::MAX,
+        database_bytes_max: database_limits(seed),
     }
 }
 

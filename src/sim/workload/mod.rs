@@ -33,7 +33,7 @@ pub(super) use history::{is_not_executed, parse_call};
 pub(super) use locks::{LEASED_KEYS, LOCKS, LockClient, LockReply, TTL_MS_MAX, lock_database};
 pub use profile::ClientProfile;
 pub(super) use stateful::is_stateful_key;
-pub(super) use table::{PAGED_OFFSET, is_for_table, is_outside_model};
+pub(super) use table::{PAGED_OFFSET, database_limits, is_for_table, is_outside_model};
 pub(super) use typed::{BlockingPop, Emphasis, GROUPS, Script, TypedProfile, client_of, wait_of};
 pub(super) use users::{Claim, Rights, UserRequests, password_hash};
 pub(super) use words::{line_of, words_of};

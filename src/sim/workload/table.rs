@@ -4,6 +4,7 @@
 //! The reference model does not know these commands. They have two databases to themselves, and
 //! one state machine that executes the committed log is their reference.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use super::words::words_of;
@@ -15,7 +16,7 @@ use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::{self, BlockingCall, ParseLimits, Section, Spec, TABLE};
 use crate::kv::database::Database;
 use crate::kv::request::{Action, Proposal, Statement};
-use crate::sim::base::{Feature, PerTenThousand, Random};
+use crate::sim::base::{Feature, PerTenThousand, Random, stream};
 
 const DATABASES: [i64; 2] = [5, 6];
 
@@ -49,6 +50,13 @@ pub(crate) fn is_for_table(database: Database) -> bool {
 /// Whether the reference model does not know the commands of this database.
 pub(crate) fn is_outside_model(database: Database) -> bool {
     is_for_table(database) || database == lock_database()
+}
+
+/// In a run with a small store, the first of those databases has a limit that a few keys reach.
+pub(crate) fn database_limits(seed: u64) -> BTreeMap<Database, u64> {
+    let database = Database::new(DATABASES[0]).expect("it is below the limit");
+    let bytes = Random::stream(seed, stream::BUDGETS).pick(&[1, 200, 600]);
+    BTreeMap::from_iter(Feature::FullStore.is_high(seed).then_some((database, bytes)))
 }
 
 #[derive(Clone, Debug)]

@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
-
+use crate::kv::cluster::since;
+use crate::kv::database::{Database, DatabaseSet};
 use crate::kv::users::{Commands, KeyPattern, PasswordHash, Rule, User, UserChange};
 use crate::server::gateway::request::Request;
 use crate::sim::base::{Feature, PerTenThousand, Random, stream};
@@ -31,6 +32,8 @@ pub(crate) struct Rights {
     pub(crate) commands: BTreeSet<String>,
     pub(crate) keys: BTreeSet<Bytes>,
     pub(crate) passwords: BTreeSet<u8>,
+    /// `None` for all. The users stay in database 0.
+    pub(crate) databases: Option<DatabaseSet>,
 }
 
 impl Rights {
@@ -40,15 +43,20 @@ impl Rights {
             commands: allowed.map(|rule| rule.commands.name().to_owned()).collect(),
             keys: user.key_patterns().iter().map(|keys| keys.pattern.clone()).collect(),
             passwords: user.passwords().iter().map(|it| it.hash[0]).collect(),
+            databases: user.listed_databases(),
         }
     }
 
+    fn may_use(&self, key: &Bytes) -> bool {
+        self.keys.contains(key) && self.databases.is_none_or(|it| it.contains(Database::FIRST))
+    }
+
     pub(crate) fn may_set(&self, key: &Bytes) -> bool {
-        self.commands.contains(SET) && self.keys.contains(key)
+        self.commands.contains(SET) && self.may_use(key)
     }
 
     pub(crate) fn may_get(&self, key: &Bytes) -> bool {
-        self.commands.contains(GET) && self.keys.contains(key)
+        self.commands.contains(GET) && self.may_use(key)
     }
 
     pub(crate) fn may_change_users(&self) -> bool {
@@ -91,13 +99,15 @@ pub(crate) struct UserRequests {
     pub(crate) random: Random,
     /// The probability, per tick, that a server receives a request.
     pub(crate) rate: PerTenThousand,
+    /// In every other run, the users gain and lose databases.
+    changes_databases: bool,
 }
 
 impl UserRequests {
     pub(crate) fn draw(seed: u64) -> UserRequests {
         let mut random = Random::stream(seed, stream::USERS);
         let rate = Feature::Users.choose(seed, random.pick(&RATES), LOW_RATE);
-        UserRequests { random, rate }
+        UserRequests { random, rate, changes_databases: seed.is_multiple_of(2) }
     }
 
     /// A user who is about to log in, after `login_at` entries have been committed.
@@ -119,6 +129,7 @@ impl UserRequests {
     pub(crate) fn next_change(&mut self, state: &StateMachine) -> Request {
         let (name, key) = (self.random.pick(&NAMES), Bytes::from(self.random.pick(&KEYS)));
         let user = state.users().get(name.as_bytes());
+        let has_database_rights = state.cluster().version() >= since::DATABASE_RIGHTS;
         match user.filter(|it| Rights::of(it).may_change_users()) {
             Some(user) if self.random.chance(3_000) => {
                 let allowed_at = state.applied_index();
@@ -126,7 +137,20 @@ impl UserRequests {
                 let last = [Rule::ResetChannels, Rule::Channels(claim.encode().into())];
                 Request::user_change(&self.set_user(key, last), user.revision())
             }
+            _ if self.changes_databases && has_database_rights && self.random.chance(2_000) => {
+                let rules = vec![self.database_rule()];
+                Request::user_change(&UserChange::Set { name: name.into(), rules }, 0)
+            }
             _ => Request::user_change(&self.change_as_default(key), 0),
+        }
+    }
+
+    fn database_rule(&mut self) -> Rule {
+        let first = DatabaseSet::only(Database::FIRST);
+        match self.random.below(3) {
+            0 => Rule::AllDatabases,
+            1 => Rule::Databases(first),
+            _ => Rule::Databases(DatabaseSet::ALL.without(first)),
         }
     }
 

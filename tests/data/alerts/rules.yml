@@ -196,6 +196,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="RaftServerStoreMemoryNearLimit", instance="bad"}', value: 1}
 
+  - name: RaftServerDatabaseNearLimit
+    interval: 1m
+    input_series:
+      - {series: 'raft_server_database_memory_bytes{instance="bad", database="1"}', values: 81+0x20}
+      - {series: 'raft_server_database_memory_bytes{instance="good1", database="1"}', values: 79+0x20}
+      - {series: 'raft_server_database_memory_bytes{instance="good1", database="2"}', values: 900+0x20}
+      - {series: 'raft_server_database_memory_limit_bytes{instance="bad", database="1"}', values: 100+0x20}
+      - {series: 'raft_server_database_memory_limit_bytes{instance="good1", database="1"}', values: 100+0x20}
+    promql_expr_test:
+      - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="RaftServerDatabaseNearLimit", instance="bad"}', value: 1}
+
   - name: RaftServerClientMemoryNearLimit
     interval: 1m
     input_series:

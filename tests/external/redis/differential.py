@@ -14,6 +14,7 @@ import sys
 import urllib.request
 
 import current
+import database_rights
 import function_commands
 import servers
 from commands import TEMPLATES, VALKEY_TEMPLATES, Commands
@@ -145,6 +146,8 @@ def check_seed(seed, templates, length, redis_port, port):
     commands = [["FLUSHALL"], *Commands(random.Random(seed), templates).sequence(length)]
     if templates is TEMPLATES:
         commands += function_commands.sequence(random.Random(seed), length // 10)
+    else:
+        commands += database_rights.sequence(random.Random(seed), length // 5)
     protocol = 2 + seed % 2
     expected = run(servers.Client(redis_port, protocol), commands)
     half = len(commands) // 2

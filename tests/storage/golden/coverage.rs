@@ -25,6 +25,7 @@ const AREAS: [(&str, &[&str]); 10] = [
             "snapshot_v9.txt",
             "snapshot_v9_functions.txt",
             "snapshot_v9_fields.txt",
+            "snapshot_v10.txt",
             "snapshot_replies.txt",
         ],
     ),

@@ -54,6 +54,7 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                 }
                 Some(("call", words)) => encoding::encode(&call(words), revision),
                 Some(("draining", words)) => draining(words),
+                Some(("limited", words)) => limited(words),
                 Some(("holding", words)) => holding(words),
                 Some(("confirming", words)) => confirming(words),
                 Some(("eval", json)) => encoding::encode(&eval(json), revision),
@@ -135,6 +136,13 @@ fn draining(line: &str) -> byteview::ByteView {
     let words: Vec<&str> = line.splitn(3, ' ').collect();
     let [limit, reserve] = [words[0], words[1]].map(|it| it.parse::<u64>().expect("a size"));
     annotated((0x7b_u8, limit, reserve), words[2])
+}
+
+/// The same for `DATABASE DATABASE_BYTES RESERVE_BYTES CALL`, in a store without a limit.
+fn limited(line: &str) -> byteview::ByteView {
+    let words: Vec<&str> = line.splitn(4, ' ').collect();
+    let limit: [u64; 3] = std::array::from_fn(|at| words[at].parse().expect("a number"));
+    annotated((0x78_u8, vec![limit], 0x7b_u8, u64::MAX, 0_u64), words[3])
 }
 
 /// The same for `NUMBER[,CONFIRMED…] CALL`.

@@ -177,6 +177,10 @@ fn find(writer: &Writer<'_, '_>, id: LeaseId) -> Result<Option<Lease>, Failure> 
         Some(lease) if !lease.is_open_to(writer.entry.author) => {
             Err(Failure::with_code(&format!("NOPERM lease {} belongs to another user", id.0)))
         }
+        Some(_) if writer.databases.has_forbidden_key(id, writer.entry.author) => {
+            let text = format!("NOPERM lease {} has a key in a database that the user lacks", id.0);
+            Err(Failure::with_code(&text))
+        }
         lease => Ok(lease),
     }
 }

@@ -53,6 +53,9 @@ impl fmt::Display for Rule {
             Rule::Allow(commands) => return show_commands(formatter, '+', commands),
             Rule::Deny(commands) => return show_commands(formatter, '-', commands),
             Rule::Reset => "reset",
+            Rule::AllDatabases => "alldbs",
+            Rule::Databases(databases) if databases.is_empty() => "resetdbs",
+            Rule::Databases(databases) => return write!(formatter, "db={databases}"),
         };
         formatter.write_str(word)
     }

@@ -146,10 +146,10 @@ impl Leases {
     pub(in crate::kv) fn leave_forbidden_queues(
         &mut self,
         user_id: u64,
-        may_lock: impl Fn(&Bytes) -> bool,
+        may_lock: impl Fn(&LockName) -> bool,
     ) {
         for (lease, lock) in self.queues.positions.clone().keys() {
-            if self.get(*lease).is_some_and(|it| it.owner == user_id) && !may_lock(&lock.key) {
+            if self.get(*lease).is_some_and(|it| it.owner == user_id) && !may_lock(lock) {
                 self.conclude(lock, *lease, LockOutcome::RightsLost);
             }
         }

@@ -40,7 +40,7 @@ pub(in crate::kv) use self::parts::LeasePart;
 use super::{Class, Databases, EntryContext, Tally};
 use crate::config::limits::EXPIRED_PER_CLOCK_ENTRY_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::database::Database;
+use crate::kv::database::{Database, DatabaseSet};
 use crate::kv::digest::Sum;
 
 /// The memory of a lease, a key's record or a place, apart from names and values: an item in each
@@ -59,6 +59,7 @@ pub(crate) struct LeaseId(pub(crate) u64);
 pub(in crate::kv) struct Author {
     pub(in crate::kv) user_id: u64,
     pub(in crate::kv) may_write_all_keys: bool,
+    pub(in crate::kv) forbidden_databases: DatabaseSet,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -182,6 +183,11 @@ impl Databases {
     pub(in crate::kv) fn lease_size(&self, id: LeaseId) -> usize {
         let keys: usize = self.iter().map(|(_, store)| store.leased.count(id)).sum();
         keys + self.leases.queues.counts.get(id)
+    }
+
+    /// Whether the lease has a key in a database that `author` may not use.
+    pub(in crate::kv) fn has_forbidden_key(&self, id: LeaseId, author: Author) -> bool {
+        author.forbidden_databases.iter().any(|database| self.get(database).leased.count(id) > 0)
     }
 
     /// Deletes a lease with its keys and its places. Each key gets this keyspace notification.

@@ -8,7 +8,7 @@ impl Client {
     /// Applies a write as server 1's pop with this number.
     fn hold(&mut self, number: u64, confirmed: &[u64], proposal: Proposal) -> String {
         let confirmed = confirmed.to_vec();
-        let annotations = Annotations { hold: Some(number), confirmed, limit: None };
+        let annotations = Annotations { hold: Some(number), confirmed, ..Annotations::default() };
         let mut bytes = encoding::encode_annotated(&proposal, 0, &annotations);
         let (machine, now_ms) = (&mut self.server.machine, self.server.now_ms);
         let index = machine.applied_index() + 1;

@@ -3,6 +3,7 @@
 use super::unescape;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::ParseLimits;
+use crate::kv::database::Database;
 use crate::kv::rights::{Denied, Permissions};
 use crate::kv::scripting::parse::{ParseError, ScriptCommand, parse};
 use crate::kv::users::{Commands, KeyPattern, Rule, User};
@@ -96,7 +97,7 @@ fn a_command_is_checked_against_the_commands_keys_and_channels_of_its_user() {
         ("XGROUP SETID w g 0", Ok(())),
     ] {
         let ScriptCommand { spec, action } = parsed(line).expect(line);
-        assert_eq!(permissions.check(spec, &action), verdict, "{line}");
+        assert_eq!(permissions.check(spec, &action, Database::FIRST), verdict, "{line}");
     }
 }
 

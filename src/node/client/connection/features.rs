@@ -10,8 +10,9 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use crate::kv::cluster::since;
+use crate::kv::database::{Database, DatabaseSet};
 use crate::kv::reply::Reply;
-use crate::kv::request::{Annotations, Proposal, Statement, StoreLimit};
+use crate::kv::request::{Action, Annotations, Proposal, ScriptAction, Statement, StoreLimit};
 use crate::node::client::Connection;
 use crate::node::client::reply_queue::ReplyQueue;
 use crate::node::ext::blocking::pipelines::Pushes;
@@ -128,7 +129,8 @@ impl Connection {
         if proposal.pops() {
             hold = self.with_pops(|pops, view| pops.begin(slot, proposal, view))?;
         }
-        Ok(self.annotate(slot, proposal.pops(), hold, limit))
+        let database_limits = self.database_limits(proposal.statements(), limit.is_some());
+        Ok(Annotations { database_limits, ..self.annotate(slot, proposal.pops(), hold, limit) })
     }
 
     /// Like `on_write`, for each attempt of a blocking command.
@@ -148,7 +150,8 @@ impl Connection {
                 self.with_pops(|it, view| it.begin_blocking(slot, attempt, may_be_gone, view))?;
         }
         let limit = self.growth_limit(attempt.action.takes_lock());
-        Ok(self.annotate(slot, attempt.pops(), hold, limit))
+        let database_limits = self.database_limits(std::slice::from_ref(attempt), limit.is_some());
+        Ok(Annotations { database_limits, ..self.annotate(slot, attempt.pops(), hold, limit) })
     }
 
     fn annotate(
@@ -165,7 +168,29 @@ impl Connection {
         let is_confirming = confirmations.has_unsent()
             && (hold.is_some() || self.settings.version() >= since::CONFIRMING_WRITES);
         let confirmed = if is_confirming { confirmations.take_for(slot) } else { Vec::new() };
-        Annotations { hold, confirmed, limit }
+        Annotations { hold, confirmed, limit, database_limits: Vec::new() }
+    }
+
+    /// The limits that only the state machine can apply to a write. A script may select any
+    /// database.
+    fn database_limits(
+        &self,
+        statements: &[Statement],
+        drains: bool,
+    ) -> Vec<(Database, StoreLimit)> {
+        let limits = &self.settings.store_limit;
+        if !limits.has_database_limits() || self.settings.version() < since::DATABASE_LIMITS {
+            return Vec::new();
+        }
+        let mut databases = DatabaseSet::NONE;
+        for statement in statements {
+            match statement.action {
+                Action::Script(ScriptAction::Run(_)) => databases = DatabaseSet::ALL,
+                _ if drains => databases = databases | statement.databases(),
+                _ => {}
+            }
+        }
+        limits.of_databases(databases)
     }
 
     /// Only the state machine knows whether a LOCK repeats an earlier request. So at `maxmemory` a

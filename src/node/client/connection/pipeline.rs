@@ -48,7 +48,9 @@ impl Pipeline {
         let Some(refused) = reply.as_refused() else { return };
         let refusal = match refused {
             // Deletions and reads behind the refused write must still work.
-            Refused::NoSpace { .. } | Refused::StoreFull { .. } => return,
+            Refused::NoSpace { .. } | Refused::StoreFull { .. } | Refused::DatabaseFull { .. } => {
+                return;
+            }
             Refused::NoLeader(_) | Refused::Shutdown => refused.clone(),
             _ => Refused::Busy(
                 "an earlier request of this pipeline was refused; nothing was executed, try again",

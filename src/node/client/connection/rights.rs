@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use super::Close;
 use super::confirm::Standing;
+use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply};
 use crate::kv::request::Action;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Users, UsersError};
@@ -203,13 +204,17 @@ impl Connection {
     /// Returns the revision for the next attempt of a blocking command. The user may have changed
     /// many times while the command waited. No request is in flight between attempts, so the
     /// connection switches to the current revision if the user still has the rights for `action`.
-    pub(super) fn authorize_wait(&mut self, action: &Action) -> Result<u64, Reply> {
+    pub(super) fn authorize_wait(
+        &mut self,
+        action: &Action,
+        database: Database,
+    ) -> Result<u64, Reply> {
         if matches!(action, Action::Query(_)) {
             return Ok(0); // its outcome is never shown
         }
         if self.access.is_revoked {
             let rights = self.session.rights().ok_or_else(InvalidRequest::not_authenticated)?;
-            rights.check_blocking_call(action)?;
+            rights.check_blocking_call(action, database)?;
             (self.access.revision, self.access.is_revoked) = (Some(rights.revision()), false);
         }
         self.authorized_revision()

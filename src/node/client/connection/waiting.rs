@@ -40,7 +40,7 @@ impl Connection {
         };
         let authorized = match self.pipeline_refusal() {
             Some(refusal) => Err(refusal),
-            None => self.authorize_wait(&Action::Call(call.call().clone())),
+            None => self.authorize_wait(&Action::Call(call.call().clone()), database),
         };
         Some(match authorized {
             Ok(revision) => {
@@ -69,7 +69,9 @@ impl Connection {
         let takes = matches!(&request.action, Action::Call(call) if call.writes());
         let authorized = match self.disconnect.is_client_gone && takes {
             true => Err(Reply::NullList),
-            false => self.authorize_wait(lock.as_ref().unwrap_or(&request.action)),
+            false => {
+                self.authorize_wait(lock.as_ref().unwrap_or(&request.action), request.database)
+            }
         };
         let admitted =
             authorized.and_then(|it| Ok((slot, it, self.on_attempt(slot, request, may_be_gone)?)));

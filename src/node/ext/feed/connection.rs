@@ -12,6 +12,7 @@ use super::change_buffer::{ChangeBuffer, Gone, Page};
 use super::encoder::{Encoder, message};
 use super::initial::InitialKeys;
 use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::reply::{InvalidRequest, Reply, integer};
 use crate::node::client::connection::{Close, View};
 use crate::node::client::reply_queue::{ReplyQueue, Response};
@@ -27,6 +28,7 @@ pub struct Feed {
     buffer: Option<Arc<ChangeBuffer>>,
     /// They are sent before anything is read from the change buffer.
     initial: Option<Box<InitialKeys>>,
+    database: Database,
     prefix: Bytes,
     encoder: Encoder,
     /// The slot after the FEED request. Changes are sent only after that request's reply.
@@ -56,6 +58,7 @@ impl Feed {
         Feed {
             buffer: None,
             initial: None,
+            database: request.database,
             prefix: request.prefix.clone(),
             encoder: Encoder::new(request, protocol),
             start_slot: Slot(request_slot.0 + 1),
@@ -190,7 +193,7 @@ impl Feed {
     pub fn rights_changed(&mut self, view: View) -> Option<Close> {
         let error = match view.session.rights() {
             _ if self.end.is_some() => return None,
-            Some(rights) => rights.check_feed_prefix(&self.prefix).err()?,
+            Some(rights) => rights.check_feed_prefix(self.database, &self.prefix).err()?,
             None => InvalidRequest::not_authenticated().into(),
         };
         Some(self.end_with(error, view))

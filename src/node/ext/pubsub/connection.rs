@@ -210,6 +210,12 @@ impl Subscriber {
         let Some(protocol) = view.session.message_protocol().filter(|_| is_listening) else {
             return false;
         };
+        if let Reply::List(parts) = message
+            && let [.., Reply::Value(channel), _payload] = &parts[..]
+            && view.session.rights().is_some_and(|rights| rights.is_foreign_channel(channel))
+        {
+            return false;
+        }
         let at = self.pending.binary_search_by_key(&number, |it| it.number).ok();
         let unconfirmed = at.map(|at| &self.pending[at]).filter(|it| it.confirmation.is_some());
         if unconfirmed.is_some_and(|it| index <= it.start) {

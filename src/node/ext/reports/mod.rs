@@ -2,6 +2,7 @@
 //!
 //! This folder reads the services and the other features, and has no state of its own.
 
+mod databases;
 pub mod info;
 pub mod metrics;
 

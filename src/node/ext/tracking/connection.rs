@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use crate::config::limits::MESSAGE_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::node::client::connection::{Close, View};
 use crate::node::client::reply_queue::BacklogLimit;
 use crate::protocol::types::{Invalidation, TrackingMode, TrackingOptions};
@@ -97,13 +98,18 @@ impl Tracker {
     /// Removes the keys that the user may not read. `None` if nothing is left to send.
     pub(crate) fn restrict(
         &mut self,
+        database: Option<Database>,
         invalidation: Invalidation,
         view: View,
     ) -> Option<Invalidation> {
         let Invalidation::Keys(mut keys) = invalidation else { return Some(invalidation) };
         self.compare_rights(view.session);
+        let rights = view.session.rights();
+        if database.zip(rights).is_some_and(|(database, rights)| !rights.may_use(database)) {
+            return std::mem::take(&mut self.may_hold_forbidden_keys).then_some(Invalidation::All);
+        }
         let count = keys.len();
-        keys.retain(|key: &Bytes| view.session.rights().is_some_and(|it| it.may_read_key(key)));
+        keys.retain(|key: &Bytes| rights.is_some_and(|it| it.may_read_key(key)));
         // Some reads, such as EXISTS, need only the right to write the key.
         let has_read_keys = view.session.tracking()?.mode != TrackingMode::Broadcast;
         if keys.len() < count

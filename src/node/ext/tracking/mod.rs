@@ -19,6 +19,7 @@ use self::connection::{Notice, Tracker};
 pub use self::observer::TrackingObserver;
 pub use self::table::SharedTracking;
 use crate::config::memory::Pool;
+use crate::kv::database::Database;
 use crate::kv::reply::Reply;
 use crate::node::client::Client;
 use crate::node::client::answer::refuse_listener;
@@ -108,11 +109,22 @@ impl<'a> Invalidator<'a> {
 
     /// Makes a tracking client drop keys from its cache.
     pub(crate) fn invalidate(&mut self, id: ClientId, invalidation: Invalidation) {
-        let Some(client) = self.node.clients.get(id) else { return };
+        self.invalidate_in(id, None, invalidation);
+    }
+
+    /// The same for keys that have changed in `database`. Returns whether the client is told.
+    fn invalidate_in(
+        &mut self,
+        id: ClientId,
+        database: Option<Database>,
+        invalidation: Invalidation,
+    ) -> bool {
+        let Some(client) = self.node.clients.get(id) else { return false };
         let Some((redirect, invalidation)) = with_tracker(&client, |tracker, view| {
-            Some((view.session.tracking()?.redirect, tracker.restrict(invalidation, view)?))
+            let redirect = view.session.tracking()?.redirect;
+            Some((redirect, tracker.restrict(database, invalidation, view)?))
         }) else {
-            return;
+            return false;
         };
         match redirect.map(|id| redirect_target(self.node, &client, id)) {
             None => self.deliver(client, Notice::Invalidation(invalidation)),
@@ -125,6 +137,7 @@ impl<'a> Invalidator<'a> {
                 self.deliver(client, Notice::BrokenRedirect);
             }
         }
+        true
     }
 
     /// Makes every tracking client drop its whole cache.

@@ -8,6 +8,7 @@ use super::connection::RequestTracking;
 use crate::config::limits::{ENTRY_TRACKING_BYTES_MAX, TRACKED_KEY_OVERHEAD_BYTES};
 use crate::kv::StateMachine;
 use crate::kv::bytes::Bytes;
+use crate::kv::database::Database;
 use crate::kv::store::{Effect, Event};
 use crate::node::services::auth::users;
 use crate::protocol::types::Invalidation;
@@ -73,6 +74,10 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
         if self.keys_read > REQUEST_KEYS_MAX {
             return;
         }
+        self.record_read(client, key);
+    }
+
+    fn record_read(&mut self, client: ClientId, key: &[u8]) {
         let evicted = self.invalidator.node.tracking.update(|table| table.remember(client, key));
         for (key, reader) in evicted {
             self.invalidator.invalidate(reader, Invalidation::Keys(vec![key]));
@@ -83,7 +88,8 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
     /// and not the client's own writes, so NOLOOP does not hide them.
     fn invalidate_changes(&mut self, events: &[Event], expired: usize) {
         let writer = self.requester.filter(|(_, it)| it.skips_own_writes).map(|(id, _)| id);
-        let (mut broadcasts, mut bytes) = (BTreeMap::<ClientId, Vec<Bytes>>::new(), 0);
+        let mut broadcasts = BTreeMap::<(ClientId, Database), Vec<Bytes>>::new();
+        let mut bytes = 0;
         for (position, event) in events.iter().filter(|it| !it.is_message()).enumerate() {
             if event.effect == Effect::Gap || bytes > ENTRY_TRACKING_BYTES_MAX {
                 return self.invalidator.invalidate_all();
@@ -95,17 +101,21 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
                 table.for_each_listener(&key, |listener| {
                     if Some(listener) != spared {
                         bytes += TRACKED_KEY_OVERHEAD_BYTES + key.len();
-                        broadcasts.entry(listener).or_default().push(key.clone());
+                        broadcasts.entry((listener, event.database)).or_default().push(key.clone());
                     }
                 });
                 table.take_readers(&key, spared)
             });
             for reader in readers {
-                self.invalidator.invalidate(reader, Invalidation::Keys(vec![key.clone()]));
+                let keys = Invalidation::Keys(vec![key.clone()]);
+                if !self.invalidator.invalidate_in(reader, Some(event.database), keys) {
+                    // It has read a key of this name in another database, and still caches that.
+                    self.record_read(reader, &key);
+                }
             }
         }
-        for (listener, keys) in broadcasts {
-            self.invalidator.invalidate(listener, Invalidation::Keys(keys));
+        for ((listener, database), keys) in broadcasts {
+            self.invalidator.invalidate_in(listener, Some(database), Invalidation::Keys(keys));
         }
     }
 }

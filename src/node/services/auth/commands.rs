@@ -7,6 +7,7 @@ use super::passwords::file::PasswordFile;
 use super::passwords::{self, Digest, Parameters};
 use super::{Accounts, users};
 use crate::config::limits::{AUTHENTICATION_READ_MS_MAX, USER_PASSWORDS_MAX};
+use crate::kv::cluster::since;
 use crate::kv::reply::Reply;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, Rule, UserChange, UsersError};
 use crate::node::client::{Client, Connection, to_reply};
@@ -115,7 +116,12 @@ fn set_user(
         stored: user.map_or(Vec::new(), |user| user.passwords().to_vec()),
         added: Vec::new(),
     };
-    let rules = rules.iter().map(|rule| hasher.hash_rule(rule)).collect::<Result<_, _>>()?;
+    let mut rules: Vec<Rule> =
+        rules.iter().map(|rule| hasher.hash_rule(rule)).collect::<Result<_, _>>()?;
+    if node.settings.version() < since::DATABASE_RIGHTS {
+        // Every user has all databases, and the other servers may not know this rule.
+        rules.retain(|rule| *rule != Rule::AllDatabases);
+    }
     let user_change = UserChange::Set { name: name.into(), rules };
     if name == DEFAULT_USER {
         check_stays_closed(node, &accounts, &user_change)?;

@@ -67,7 +67,7 @@
 //!
 //! [`available`] finds the size of the server, and [`socket_buffers`] limits what the kernel holds
 //! for connections. [`loading`] loads the leader's snapshot beside the old state if both fit, and
-//! otherwise in its place. [`store_limit`] puts the store's limit into the entries that need it.
+//! otherwise in its place. [`store_limit`] puts the store's limits into the entries that need it.
 
 pub(crate) mod available;
 pub(crate) mod budget;

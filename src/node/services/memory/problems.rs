@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use crate::config::memory::{Pool, WhenFull};
+use crate::kv::database::DatabaseSet;
 use crate::node::context::Node;
 use crate::node::services::problems::Problem;
 use crate::raft::types::ServerId;
@@ -22,6 +23,7 @@ pub fn problems(node: &Node, out: &mut Vec<Problem>) {
         out.push(Problem::error("memory-fragmented", what, advice));
     }
     out.extend(node.server.read(full_store));
+    out.extend(node.server.read(full_databases));
     out.extend(node.server.read(small_read_replicas));
     out.extend(full_pools(node));
     let excess = node.memory.gauge.plan.warning();
@@ -72,6 +74,31 @@ fn full_store(server: &Server) -> Option<Problem> {
     }
     let what = format!("keys and values take {used} of at most {limit} bytes");
     is_nearly_full(used, limit).then(|| Problem::warning("memory-low", what, advice))
+}
+
+/// One problem for the databases that are full, and one for those that nearly are.
+fn full_databases(server: &Server) -> Vec<Problem> {
+    let mut full = Vec::new();
+    let mut nearly_full = Vec::new();
+    for (database, usage) in server.gateway().database_usage(DatabaseSet::ALL) {
+        let limit = usage.limit_bytes;
+        if usage.is_full() {
+            full.push(format!("database {database} has reached its limit of {limit} bytes"));
+        } else if is_nearly_full(usage.used_bytes, limit) {
+            let used = usage.used_bytes;
+            nearly_full.push(format!("database {database} takes {used} of at most {limit} bytes"));
+        }
+    }
+    let advice = "delete keys there, or raise [limits] database_bytes on every server";
+    let mut problems = Vec::new();
+    if !full.is_empty() {
+        let what = format!("{}, so writes that add data there are refused", full.join(", and "));
+        problems.push(Problem::error("database-full", what, advice));
+    }
+    if !nearly_full.is_empty() {
+        problems.push(Problem::warning("database-low", nearly_full.join(", and "), advice));
+    }
+    problems
 }
 
 /// The leader reports them too, because such a replica may have run out of memory already.

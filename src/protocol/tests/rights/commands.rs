@@ -37,7 +37,6 @@ fn an_invalid_rule_is_named_by_its_position_and_changes_nothing() {
         ("\"~a b\"", "Syntax error: a pattern cannot contain spaces"),
         ("+NoPe", "Unknown command or category name in ACL"),
         ("+select|0", "Unknown command or category name in ACL"),
-        ("db=0,1", "Rights to single databases are not supported"),
         ("(+get ~k)", "Selectors are not supported"),
         (&format!("#{}", "A".repeat(64)), "The password hash must be exactly 64 characters"),
     ] {

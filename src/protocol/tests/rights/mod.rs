@@ -3,6 +3,7 @@
 mod calls;
 mod channels;
 mod commands;
+mod databases;
 mod examples;
 mod login;
 mod matrix;

@@ -2,6 +2,7 @@
 
 use super::examples::load_script;
 use super::{Secured, items};
+use crate::kv::database::Database;
 
 const KEY: &str = "-NOPERM No permissions to access a key";
 
@@ -183,7 +184,13 @@ fn a_range_is_allowed_only_if_all_of_it_is_readable() {
 fn a_running_feed_can_be_checked_again() {
     let may_go_on = |rules| {
         let secured = Secured::with(rules);
-        secured.server.session.rights().expect("a user").check_feed_prefix(b"a:").is_ok()
+        secured
+            .server
+            .session
+            .rights()
+            .expect("a user")
+            .check_feed_prefix(Database::FIRST, b"a:")
+            .is_ok()
     };
     let users = ["+feed %R~a*", "+feed %W~a*", "+feed ~a:1*", "+get ~*"];
     assert_eq!(users.map(may_go_on), [true, false, false, false]);

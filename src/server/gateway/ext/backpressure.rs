@@ -4,10 +4,12 @@
 //! The waiting connections take turns, one request each, so a long pipeline does not delay a single
 //! request for long. A request passes a waiting one only if it takes nothing that the other needs,
 //! so small ones cannot starve a large one. A waiting request has had no effect, and its deadline
-//! runs from its arrival.
+//! runs from its arrival. A write that waits for the window of a database keeps its place, but
+//! holds up only the writes into that database.
 
 use std::collections::VecDeque;
 
+use crate::kv::database::DatabaseSet;
 use crate::server::gateway::client::Stage;
 use crate::server::gateway::request::Footprint;
 use crate::server::gateway::{Answer, ClientId, Gateway, Refusal, RequestKind, Slot};
@@ -21,6 +23,8 @@ pub(in crate::server::gateway) struct Backpressure {
     pub(in crate::server::gateway) write_ticks: u64,
     /// The last request that had to wait did so for the growth window, and not for pending bytes.
     waits_for_growth: bool,
+    /// Present if every connection in `turns` waits only for the window of one of these databases.
+    congested_databases: Option<DatabaseSet>,
 }
 
 impl Gateway {
@@ -55,6 +59,15 @@ impl Gateway {
             || self.backpressure.waits_for_growth
                 && self.fits_beside_window(footprint)
                 && self.clients[&client].waiting.is_empty()
+            || self.backpressure.congested_databases.is_some_and(|congested| {
+                (congested & footprint.databases).is_empty()
+                    && self.clients[&client].waiting.is_empty()
+            })
+    }
+
+    /// Whether a request must wait for the window of a database, or behind those that do.
+    fn waits_for_database(&self, footprint: Footprint, congested: DatabaseSet) -> bool {
+        !(congested & footprint.databases).is_empty() || !self.fits_database_windows(footprint)
     }
 
     /// The refusal of a request that has waited too long.
@@ -88,21 +101,37 @@ impl Gateway {
         state.add_pending(slot, self.now, footprint, Stage::Waiting);
         state.waiting.push_back((slot, request));
         if !std::mem::replace(&mut state.has_turn, true) {
+            let congested = match self.backpressure.turns.is_empty() {
+                true => Some(DatabaseSet::NONE),
+                false => self.backpressure.congested_databases,
+            };
+            self.backpressure.congested_databases = congested
+                .filter(|congested| self.waits_for_database(footprint, *congested))
+                .map(|congested| congested | footprint.databases);
             self.backpressure.turns.push_back(client);
         }
     }
 
     /// Admits waiting requests for as long as the next one fits.
     pub(in crate::server::gateway) fn admit_waiting(&mut self) {
-        while let Some(&client) = self.backpressure.turns.front() {
+        self.backpressure.congested_databases = None;
+        let mut congested = DatabaseSet::NONE;
+        let mut position = 0;
+        while let Some(&client) = self.backpressure.turns.get(position) {
             let needs = self.clients.get(&client).and_then(|state| {
                 let (slot, _) = state.waiting.front()?;
                 Some(state.pending.get(*slot)?.footprint)
             });
+            if let Some(footprint) = needs.filter(|it| self.waits_for_database(*it, congested)) {
+                self.backpressure.waits_for_growth = true;
+                congested = congested | footprint.databases;
+                position += 1;
+                continue;
+            }
             if needs.is_some_and(|it| !self.can_admit(it)) {
                 return;
             }
-            self.backpressure.turns.pop_front();
+            self.backpressure.turns.remove(position);
             let Some(state) = self.clients.get_mut(&client) else { continue };
             let next = state.waiting.pop_front();
             state.has_turn = !state.waiting.is_empty();
@@ -113,6 +142,7 @@ impl Gateway {
                 self.admit(client, slot, request);
             }
         }
+        self.backpressure.congested_databases = (position > 0).then_some(congested);
     }
 
     /// Ends a request's wait. The reasons to refuse it may have changed since it arrived.

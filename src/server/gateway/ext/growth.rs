@@ -9,7 +9,10 @@
 //! One RESTORE or COPY can fill the window, and a line of them can take many seconds. So a few
 //! small and fast writes may always be in flight besides. Slow ones may not, because each write in
 //! the line would then wait for a new batch of them.
+//!
+//! A database with a limit of its own has a window of its own, for the writes into it.
 
+use super::space::Usage;
 use crate::kv::request::{Growth, WorkKind};
 use crate::server::gateway::Gateway;
 use crate::server::gateway::request::Footprint;
@@ -29,18 +32,28 @@ pub(in crate::server::gateway) fn is_small(growth: Growth) -> bool {
     growth.bytes_in(0) <= SMALL_BYTES_MAX
 }
 
+/// Any write fits if those in flight add little. At the limit, it is refused instead of waiting.
+fn fits_window(usage: Usage, in_flight: Growth, growth: Growth) -> bool {
+    let remaining_bytes = usage.limit_bytes.saturating_sub(usage.used_bytes);
+    let window_bytes =
+        (remaining_bytes / REMAINING_SPACE_DIVISOR).max(usage.limit_bytes / LIMIT_DIVISOR);
+    (in_flight + growth).bytes_in(usage.used_bytes) <= window_bytes
+        || is_small(in_flight)
+        || usage.is_full()
+}
+
 impl Gateway {
-    /// Whether a request need not wait for the window. Any write fits if those in flight add
-    /// little. If the store is full, the write is refused instead of waiting.
+    /// Whether a request need not wait for a window.
     pub(in crate::server::gateway) fn fits_growth_window(&self, footprint: Footprint) -> bool {
-        let limit_bytes = self.options.store_bytes_max;
-        let remaining_bytes = limit_bytes.saturating_sub(self.space.store_bytes);
-        let window_bytes =
-            (remaining_bytes / REMAINING_SPACE_DIVISOR).max(limit_bytes / LIMIT_DIVISOR);
-        (self.pending_growth + footprint.growth).bytes_in(self.space.store_bytes) <= window_bytes
-            || self.fits_beside_window(footprint)
-            || is_small(self.pending_growth)
-            || self.store_is_full()
+        let fits_store = fits_window(self.store_usage(), self.pending_growth, footprint.growth);
+        (fits_store || self.fits_beside_window(footprint)) && self.fits_database_windows(footprint)
+    }
+
+    pub(in crate::server::gateway) fn fits_database_windows(&self, footprint: Footprint) -> bool {
+        self.database_usage(footprint.databases).all(|(database, usage)| {
+            let in_flight = self.pending_database_growth[database.position()];
+            fits_window(usage, in_flight, footprint.growth) || self.fits_beside_window(footprint)
+        })
     }
 
     /// Whether a request may be admitted however full the window is.

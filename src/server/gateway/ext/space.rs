@@ -13,11 +13,14 @@
 //! would grow until the operating system killed every server, and again after every restart, so no
 //! client could delete anything. `growth` keeps the writes in flight from overshooting the limit.
 //! The writes that drain the store are not refused here: see `kv/store/reserve.rs`.
+//! A database may have a limit of its own, which applies in the same way to the writes into it.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::config::limits::DATABASES;
+use crate::kv::database::{Database, DatabaseSet};
 use crate::kv::request::Growth;
 use crate::raft::types::ServerId;
 use crate::server::gateway::message::PeerMessage;
@@ -78,6 +81,21 @@ pub(in crate::server::gateway) struct ClusterSpace {
     pub(in crate::server::gateway) full_server: Option<(ServerId, Space)>,
     /// The memory that the local store uses.
     pub(in crate::server::gateway) store_bytes: u64,
+    /// The part of that in each database.
+    database_bytes: [u64; DATABASES],
+}
+
+/// The memory of the store or of a database, and its limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Usage {
+    pub(crate) used_bytes: u64,
+    pub(crate) limit_bytes: u64,
+}
+
+impl Usage {
+    pub(crate) fn is_full(self) -> bool {
+        self.used_bytes >= self.limit_bytes
+    }
 }
 
 /// A server that is low on space repeats its report. After this many missed reports it is assumed
@@ -93,6 +111,27 @@ impl Gateway {
         if changed {
             self.report_space();
         }
+    }
+
+    /// Updates the memory that each database of the local store uses.
+    pub(crate) fn set_database_bytes(&mut self, bytes: [u64; DATABASES]) {
+        self.space.database_bytes = bytes;
+    }
+
+    pub(crate) fn store_usage(&self) -> Usage {
+        Usage { used_bytes: self.space.store_bytes, limit_bytes: self.options.store_bytes_max }
+    }
+
+    /// The usage of those `databases` that have a limit.
+    pub(crate) fn database_usage(
+        &self,
+        databases: DatabaseSet,
+    ) -> impl Iterator<Item = (Database, Usage)> {
+        (databases & self.limited_databases).iter().map(|database| {
+            let used_bytes = self.space.database_bytes[database.position()];
+            let limit_bytes = self.options.database_bytes_max[&database];
+            (database, Usage { used_bytes, limit_bytes })
+        })
     }
 
     /// A server's last known disk usage.
@@ -149,8 +188,12 @@ impl Gateway {
         let RequestKind::Write(_) = request else { return None };
         let grows_store = footprint.growth != Growth::NONE;
         if self.store_is_full() && grows_store {
-            let (used_bytes, limit_bytes) = (self.space.store_bytes, self.options.store_bytes_max);
-            return Some(Refusal::StoreFull { used_bytes, limit_bytes });
+            let Usage { used_bytes, limit_bytes } = self.store_usage();
+            return Some(Refusal::StoreFull { database: None, used_bytes, limit_bytes });
+        }
+        let full_database = self.database_usage(footprint.databases).find(|(_, it)| it.is_full());
+        if let Some((database, Usage { used_bytes, limit_bytes })) = full_database {
+            return Some(Refusal::StoreFull { database: Some(database), used_bytes, limit_bytes });
         }
         match self.space.full_server {
             Some((server, space)) if space.level == Level::None || grows_store => {

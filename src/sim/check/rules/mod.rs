@@ -125,6 +125,7 @@ impl<'a> Rules<'a> {
         self.note_leader_state();
         self.own.reads.lease_confirmations = self.server.lease_confirmations();
         self.own.requests.was_full = self.is_full();
+        self.own.requests.were_full = self.full_databases();
     }
 
     fn raft(&self) -> &'a Raft {

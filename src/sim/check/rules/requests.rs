@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use super::Rules;
 use super::reads::Arrival;
 use crate::kv::ReadClock;
+use crate::kv::database::DatabaseSet;
 use crate::kv::reply::{ReadResult, Reply};
 use crate::kv::request::Growth;
 use crate::raft::types::Index;
@@ -21,6 +22,8 @@ pub(super) struct Requests {
     pub(super) applied: Index,
     /// After the previous step, there was no space for writes that grow the store.
     pub(super) was_full: bool,
+    /// The same for single databases.
+    pub(super) were_full: DatabaseSet,
     pub(super) ticks: u64,
 }
 
@@ -32,6 +35,8 @@ struct Unanswered {
     /// Only for a linearizable read.
     arrival: Option<Arrival>,
     must_be_refused: bool,
+    /// The databases that it can add to.
+    databases: DatabaseSet,
     is_sent: bool,
     is_executed: bool,
     submitted_at: u64,
@@ -71,11 +76,15 @@ impl Rules<'_> {
         let grows_store = is_write && request.cost.growth != Growth::NONE;
         let wants_index = request.kind == RequestKind::ReadIndex;
         let is_read = wants_index || matches!(request.kind, RequestKind::Read(_));
+        let databases = request.cost.growing_databases;
+        let full_databases = self.own.requests.were_full & self.full_databases();
         let unanswered = Unanswered {
             is_write,
             wants_index,
             arrival: is_read.then(|| self.arrival()),
-            must_be_refused: grows_store && self.own.requests.was_full && self.is_full(),
+            must_be_refused: grows_store && self.own.requests.was_full && self.is_full()
+                || !(databases & full_databases).is_empty(),
+            databases,
             submitted_at: self.own.requests.ticks,
             ..Unanswered::default()
         };
@@ -160,6 +169,10 @@ impl Rules<'_> {
             let lacks_space =
                 matches!(refusal, Refusal::NoSpace { .. } | Refusal::StoreFull { .. });
             self.require(request.is_write || !lacks_space, "Reads need no space", detail);
+            if let Refusal::StoreFull { database: Some(full), .. } = refusal {
+                let is_own = request.databases.contains(*full);
+                self.require(is_own, "A full database refuses only its own writes", detail);
+            }
             return;
         }
         self.require(!request.must_be_refused, "A full cluster refuses to grow", detail);
@@ -174,6 +187,12 @@ impl Rules<'_> {
                 self.require(false, property, detail);
             }
         }
+    }
+
+    pub(super) fn full_databases(&self) -> DatabaseSet {
+        let bytes = self.server.store().database_bytes;
+        let limits = self.server.gateway().options().database_bytes_max.iter();
+        limits.filter(|(it, limit)| bytes[it.position()] >= **limit).map(|(it, _)| *it).collect()
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -139,7 +139,7 @@ fn a_refused_command_refuses_the_rest_of_its_pipeline() {
 fn a_lack_of_space_refuses_only_its_own_request() {
     let mut driver = driver();
     driver.receive("SET a 1\n");
-    let full = Refusal::StoreFull { used_bytes: 2, limit_bytes: 1 };
+    let full = Refusal::StoreFull { database: None, used_bytes: 2, limit_bytes: 1 };
     driver.connection.accept_answer(Slot(0), Answer::Refused(full));
     assert_eq!((driver.receive("DEL b\n"), driver.slots()), (READ, vec![0, 1]));
     assert_eq!(driver.send_words(), ["-NOSPACE"]);

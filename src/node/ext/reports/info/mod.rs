@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 pub use self::resources::{memory_stats, used_and_peak_bytes};
 pub use self::statistics::{latency_histograms, reset as reset_statistics};
+use super::databases::{self, DatabaseFigures};
 use crate::config::limits::TICK_MS;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
@@ -22,7 +23,7 @@ use crate::protocol::introspect::StatusReport;
 /// A section's name, and the function that makes its lines.
 type Section = (&'static str, fn(&Node, &StatusReport) -> Vec<String>);
 
-const SECTIONS: [Section; 14] = [
+const SECTIONS: [Section; 15] = [
     ("Server", |node, _| {
         let mode = if node.config.redis.cluster_mode { "cluster" } else { "standalone" };
         server_section(node, mode, &node.config.client_listen)
@@ -41,6 +42,7 @@ const SECTIONS: [Section; 14] = [
         vec![format!("cluster_enabled:{}", u8::from(node.config.redis.cluster_mode))]
     }),
     ("Raft", raft_section),
+    ("Databases", |node, _| databases_section(node)),
     ("Keyspace", |node, _| keyspace_section(node)),
 ];
 
@@ -153,6 +155,15 @@ fn replication_section(node: &Node, status: &StatusReport) -> Vec<String> {
         "repl_backlog_histlen:0".to_owned(),
     ]);
     lines
+}
+
+/// No name here starts with `db`, which tools take for a line of the keyspace.
+fn databases_section(node: &Node) -> Vec<String> {
+    let line = |DatabaseFigures { database, keys, memory_bytes, limit_bytes }| {
+        let limit_bytes = limit_bytes.unwrap_or(0);
+        format!("database_{database}:keys={keys},bytes={memory_bytes},limit={limit_bytes}")
+    };
+    databases::in_use(node).into_iter().map(line).collect()
 }
 
 /// One line for each database that has keys. Tools divide by that number.

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use crate::kv::StopReason;
 use crate::node::context::Node;
 use crate::node::ext::reports;
+use crate::node::ext::reports::databases::DatabaseFigures;
 use crate::node::services::memory::ServerBytes;
 use crate::node::services::stats::meter::RequestOutcome;
 use crate::node::services::stats::requests::CommandTotals;
@@ -20,6 +21,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     pubsub(node, out);
     scripts(node, out);
     memory_pools(node, out);
+    databases(node, out);
     let (store, store_max, pending, pending_bytes, level) = node.server.read(|server| {
         let (gateway, level) = (server.gateway(), server.space().level);
         let store_max = gateway.options().store_bytes_max;
@@ -52,6 +54,23 @@ fn memory_pools(node: &Node, out: &mut Scrape) {
     pools.iter().for_each(|it| used.add(&[("pool", &it.name)], Value::Gauge(it.used_bytes)));
     let limits = out.family("memory_pool_limit_bytes", "Each pool's share of the memory.");
     pools.iter().for_each(|it| limits.add(&[("pool", &it.name)], Value::Gauge(it.limit_bytes)));
+}
+
+fn databases(node: &Node, out: &mut Scrape) {
+    let all = reports::databases::in_use(node);
+    let mut gauge = |name, help, value: fn(&DatabaseFigures) -> Option<u64>| {
+        let family = out.family(name, help);
+        for figures in &all {
+            if let Some(value) = value(figures) {
+                family.add(&[("database", &figures.database.to_string())], Value::Gauge(value));
+            }
+        }
+    };
+    gauge("database_keys", "The keys in each database.", |it| Some(it.keys));
+    let help = "The memory of each database's keys and values.";
+    gauge("database_memory_bytes", help, |it| Some(it.memory_bytes));
+    let help = "The memory at which writes to a database are refused.";
+    gauge("database_memory_limit_bytes", help, |it| it.limit_bytes);
 }
 
 fn scripts(node: &Node, out: &mut Scrape) {
