@@ -244,7 +244,7 @@ fn a_file_that_cannot_be_imported_is_named_and_is_not_called_damaged() {
     let cluster = Cluster::start(1);
     let tar = [&[b'x'; 257][..], b"ustar"].concat();
     let base = rdb_file("REDIS0010", b"\xfa\x08aof-base\xc0\x01\x00\x01k\x01v");
-    let files: [(&[u8], i32, &str); 18] = [
+    let files: [(&[u8], i32, &str); 19] = [
         (b"", 2, "empty"),
         (b"\xef\xbb\xbf\r\n", 2, "empty"),
         (b"[]", 2, "empty"),
@@ -253,14 +253,15 @@ fn a_file_that_cannot_be_imported_is_named_and_is_not_called_damaged() {
         (b"\x28\xb5\x2f\xfd", 5, "zstd"),
         (b"BZh9", 5, "bzip2"),
         (b"\x04\x22\x4d\x18", 5, "lz4"),
+        (b"VCS\x01", 5, "CONFIG SET rdbcompression yes"),
         (b"PK\x03\x04", 5, "zip archive"),
         (&tar, 5, "tar archive"),
         (b"{\0\"\0", 5, "UTF-16LE"),
         (b"key,value\nk,v\n", 5, "CSV"),
         (b"#TS:1700000000\r\n*1\r\n", 5, "append-only"),
         (&base, 5, "only the base file"),
-        (&rdb_file("REDIS0016", b""), 5, "RDB version 16"),
-        (&rdb_file("VALKEY081", b""), 5, "RDB version 81"),
+        (&rdb_file("REDIS0018", b""), 5, "RDB version 18"),
+        (&rdb_file("VALKEY082", b""), 5, "RDB version 82"),
         (&rdb_file("REDIS0015", b"\xf2\xf0"), 5, "type 242"),
         (&rdb_file("REDIS0002", b"\x09\x01k\x07\x01\x01f\x01\x00v\xff"), 5, "before 2.6"),
     ];

@@ -59,6 +59,7 @@ fn the_manual_names_only_options_that_exist() {
         "include-ignored",
         "locked",
         "memkeys",
+        "mode",
         "no-block",
         "no-create-home",
         "no-deps",
@@ -80,6 +81,7 @@ fn the_manual_names_only_options_that_exist() {
         "test",
         "uid",
         "user-group",
+        "whole",
     ];
     let simulator = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mini/sim/main.rs");
     // The completions name every option of every subcommand.
