@@ -29,10 +29,14 @@ fn lose_all_data(setting: &str) -> (Cluster, Vec<String>) {
     (cluster, keys)
 }
 
+fn is_archived(cluster: &Cluster, directory: &str, key: &str) -> bool {
+    let mut dump = tool(&["log", "dump", directory]);
+    text(&finish(dump.current_dir(cluster.path()))).contains(key)
+}
+
 fn wait_for_archive_in(cluster: &Cluster, directory: &str, key: &str) {
     wait_for("the write is archived", TIMEOUT, || {
-        let mut dump = tool(&["log", "dump", directory]);
-        text(&finish(dump.current_dir(cluster.path()))).contains(key).then_some(())
+        is_archived(cluster, directory, key).then_some(())
     });
 }
 
@@ -130,8 +134,10 @@ fn the_servers_name_the_host_with_most_and_no_other_restores_the_latest_state() 
     }
     for place in 1..=3 {
         // A server that has rejoined archives only what follows its first snapshot.
-        assert_eq!(cluster.client(place).retry("SET restored 1"), "+OK");
-        wait_for_archive_in(&cluster, &format!("backups-{place}"), "SET restored");
+        wait_for("a write is archived", TIMEOUT, || {
+            assert_eq!(cluster.client(place).retry("SET restored 1"), "+OK");
+            is_archived(&cluster, &format!("backups-{place}"), "SET restored").then_some(())
+        });
         let log = cluster.log_text(place);
         assert!(!log.contains("has a gap") && !log.contains("reach further"), "{log}");
     }
