@@ -262,7 +262,7 @@ fn a_file_that_cannot_be_imported_is_named_and_is_not_called_damaged() {
         (&base, 5, "only the base file"),
         (&rdb_file("REDIS0018", b""), 5, "RDB version 18"),
         (&rdb_file("VALKEY082", b""), 5, "RDB version 82"),
-        (&rdb_file("REDIS0015", b"\xf2\xf0"), 5, "type 242"),
+        (&rdb_file("REDIS0015", b"\xe6\xf0"), 5, "type 230"),
         (&rdb_file("REDIS0002", b"\x09\x01k\x07\x01\x01f\x01\x00v\xff"), 5, "before 2.6"),
     ];
     for (contents, expected_code, words) in files {

@@ -59,11 +59,10 @@ fn every_request_is_counted_once_under_its_command_and_outcome() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn readiness_and_metrics_follow_a_cluster_through_failures() {
     let cluster = Cluster::prepare(3);
-    // Only a database with keys or a limit has metrics.
-    cluster.limit("database_bytes = { 1 = '1MiB' }");
     cluster.enable_http();
     cluster.enable_tls("");
-    cluster.limit("request_deadline_ms = 1000");
+    // Only a database with keys or a limit has metrics.
+    cluster.limit("request_deadline_ms = 1000\ndatabase_bytes = { 1 = '1MiB' }");
     cluster.set("backup", "directory = \"backups-{id}\"");
     cluster.start_all();
     (1..=3).for_each(|id| drop(cluster.wait_for_probe(id, "/readyz", 200)));
