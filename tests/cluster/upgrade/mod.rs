@@ -81,13 +81,13 @@ fn the_last_release_accepts_a_generated_configuration() {
 fn a_write_names_the_server_for_which_an_old_leader_waits() {
     let mixed = MixedCluster::prepare(last_release());
     let cluster = &mixed.cluster;
+    // The leader must not step down while its only follower is upgraded.
+    cluster.set("raft", "election_ms = [3000, 4000]");
     mixed.serve(1, Old);
     mixed.serve(2, Old);
     let follower = 3 - cluster.leader();
     assert_eq!(cluster.client(follower).retry("SET key old"), "+OK");
-    // The upgraded server waits long before an election, so that the old one wins it.
     mixed.stop(follower);
-    cluster.set("raft", "election_ms = [3000, 4000]");
     mixed.serve(follower, New);
     assert_eq!(cluster.leader(), 3 - follower);
     let refusal = cluster.client(follower).retry("HSET hash field value");
