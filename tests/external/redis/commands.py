@@ -291,6 +291,8 @@ class Commands:
                 # A change of a consumer group counts for WATCH here: see src/docs/use/types.md.
                 between = self.next()
                 between = ["PING"] if re.match(UNWATCHED, between[0]) else between
+                # So does the padding by a BITFIELD that then fails, which Redis 8.8 overlooks.
+                between = ["PING"] if between[0] == "BITFIELD" and "FAIL" in between else between
                 commands += [self.expand("WATCH {any}"), between, ["MULTI"]]
                 commands += [self.next_queued() for _ in range(self.random.randint(0, 5))]
                 commands.append(["EXEC" if self.random.random() < 0.9 else "DISCARD"])
