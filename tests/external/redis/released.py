@@ -20,11 +20,14 @@ from pathlib import Path
 
 import differential
 import servers
-from commands import Commands
+from commands import TEMPLATES, Commands
 
 MIB = 1 << 20
 SETTINGS = "[limits]\nrequest_deadline_ms = 60000"
 IMPORT_USER = "ACL SETUSER reader on nopass +@read +@connection +info ~*"
+
+# Without the commands that the last release lacks.
+RELEASED_TEMPLATES = re.sub(r"(INCREX|XACKDEL|XDELEX) [^;\n]*", "", TEMPLATES)
 
 # With these errors a server declines a valid request, so a later build may serve it.
 DECLINED = re.compile(rb"OOM|NOSPACE|TOOBIG|TRYAGAIN|ERR this long read")
@@ -59,7 +62,7 @@ class Run:
             assert reply[0] != "-", reply
 
     def draw(self, count):
-        return Commands(self.random).sequence(count)
+        return Commands(self.random, RELEASED_TEMPLATES).sequence(count)
 
     def random_commands(self):
         commands = self.draw(3000)
