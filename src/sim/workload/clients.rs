@@ -113,7 +113,8 @@ impl Clients {
             typed: TypedProfile::draw(seed),
             typed_hosts: 0,
             latest_hosts: 0,
-            has_small_store: Feature::FullStore.is_high(seed),
+            has_small_store: Feature::FullStore.is_high(seed)
+                || !super::database_limits(seed).is_empty(),
             limited: false,
             quiet: false,
             counts: Counts::default(),

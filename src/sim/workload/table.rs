@@ -52,11 +52,13 @@ pub(crate) fn is_outside_model(database: Database) -> bool {
     is_for_table(database) || database == lock_database()
 }
 
-/// In a run with a small store, the first of those databases has a limit that a few keys reach.
+/// In some runs with many of these requests, the first of their databases has a limit that a few
+/// keys reach. A small store would be full before it.
 pub(crate) fn database_limits(seed: u64) -> BTreeMap<Database, u64> {
     let database = Database::new(DATABASES[0]).expect("it is below the limit");
-    let bytes = Random::stream(seed, stream::BUDGETS).pick(&[1, 200, 600]);
-    BTreeMap::from_iter(Feature::FullStore.is_high(seed).then_some((database, bytes)))
+    let mut random = Random::stream(seed, stream::BUDGETS);
+    let has_limit = Feature::Table.is_high(seed) && random.chance(3_000);
+    BTreeMap::from_iter(has_limit.then(|| (database, random.pick(&[200, 600, 2_000]))))
 }
 
 #[derive(Clone, Debug)]
