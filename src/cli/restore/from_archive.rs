@@ -103,7 +103,8 @@ fn command(catalog: &Catalog, at: usize, last: EntryId, request: Request) -> Str
         && choose(catalog, Some(Point::Entry(last.index, Some(last.term)))).is_ok();
     let base = history.bases.iter().rfind(|base| base.position.index() <= last.index);
     let path = base.filter(|_| !is_clear).map_or(request.path, |base| base.path.as_path());
-    let (path, EntryId { index, term }) = (crate::config::shell_word(path), last);
+    let path = crate::config::shell_word(path);
+    let EntryId { index, term } = last;
     format!("raft-server restore {path} --until {index}@{term}{}", request.options)
 }
 

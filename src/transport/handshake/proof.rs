@@ -350,7 +350,8 @@ mod tests {
 
     #[test]
     fn the_secret_is_sent_only_for_a_right_password() {
-        let (wrong, open) = (with_password(8), member(1, 7));
+        let wrong = with_password(8);
+        let open = member(1, 7);
         assert!(!connects(&wrong, &open, 2));
         let passwords = LazyLock::new(Box::new(Vec::new) as _);
         open.set(Some(ClusterKeys { secret: [1; 32], passwords, is_required: false }));

@@ -22,7 +22,8 @@ fn subscribe(cluster: &Cluster, id: usize) -> Connection {
 /// Pushes numbers at the leader. When a sentinel announces another master, it closes the connection
 /// as go-redis does. Returns the number of acknowledged pushes, each of which had its own reply.
 fn push_until_switch(cluster: &Cluster, key: &str, move_leader: impl FnOnce(usize)) -> usize {
-    let (leader, sentinel) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let sentinel = cluster.follower();
     let mut subscriber = subscribe(cluster, sentinel);
     let mut writer = Connection::open(&cluster.address(leader));
     let socket = writer.socket().try_clone().expect("a descriptor");
