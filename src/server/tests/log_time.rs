@@ -46,6 +46,40 @@ fn a_leader_appends_a_timestamp_when_a_key_is_due() {
     assert_eq!(leader.log_time(), Timestamp(9000));
 }
 
+/// Removing thousands of keys takes longer than a tick, so requests would queue behind the entries.
+#[test]
+fn readers_speed_up_the_expiry_of_keys_but_not_their_removal() {
+    let entries_in_a_second = |deadline_after: fn(Timestamp) -> Timestamp| {
+        let (mut leader, mut machine) = single_leader();
+        let start = leader.raft().log().last_index();
+        for tick in 1..=100 {
+            let next_deadline = Some(deadline_after(leader.raft().last_timestamp()));
+            report(&mut leader, StoreStats { next_deadline, ..StoreStats::default() });
+            leader.time.has_readers_until_ms = u64::MAX;
+            leader.tick(tick * 10);
+            drain(&mut leader, &mut machine);
+        }
+        leader.raft().log().last_index().0 - start.0
+    };
+    assert_eq!(entries_in_a_second(|last| Timestamp(last.0 + 1)), 100);
+    assert_eq!(entries_in_a_second(|last| last), 10);
+}
+
+#[test]
+fn no_entry_is_appended_for_a_deadline_while_the_applier_is_behind() {
+    let (mut leader, _) = single_leader();
+    let start = leader.raft().log().last_index();
+    let next_deadline = Some(Timestamp(1));
+    report(&mut leader, StoreStats { next_deadline, ..StoreStats::default() });
+    for tick in 1..=90 {
+        leader.tick(tick * 10);
+        if let Some(write) = leader.take_write(usize::MAX) {
+            leader.persisted(write.ticket);
+        }
+    }
+    assert_eq!(leader.raft().log().last_index(), start.next());
+}
+
 /// Otherwise a server that is restarted in an idle hour and then leads would be an hour behind.
 #[test]
 fn an_idle_leader_appends_a_timestamp_every_minute() {

@@ -18,22 +18,36 @@ impl Time {
 impl Server {
     /// The time until an idle leader appends a timestamp entry. One is due when a key expires or a
     /// peer rejoins, subject to a minimum interval, and in any case after a maximum interval.
-    ///
-    /// A read of an expired key waits for the entry. The leader does not know which keys are being
-    /// read, so after any recent read the minimum interval is a single tick, once the last entry
-    /// has committed.
     pub(in crate::server) fn ms_until_timestamp(&self) -> u64 {
         let idle_ms = self.clock.idle_ms();
-        let until_due = match self.store.next_deadline {
-            _ if self.time.is_timestamp_due => 0,
-            Some(deadline) => deadline.0.saturating_sub(self.clock.now().0),
-            None => u64::MAX,
+        let until_due = if self.time.is_timestamp_due {
+            CLOCK_ENTRY_MS_MIN.saturating_sub(idle_ms)
+        } else {
+            self.ms_until_expiry_entry()
         };
+        until_due.min(self.idle_ms_max().saturating_sub(idle_ms))
+    }
+
+    /// The time until an entry is needed to expire a key, or to remove one that has expired.
+    ///
+    /// A read of an overdue key waits for the entry. The leader does not know which keys are being
+    /// read, so after any recent read the minimum interval is a single tick, once the last entry
+    /// has committed. That does not apply while expired keys await removal: each entry then takes
+    /// longer than a tick to apply, and every request would wait behind a growing queue of them.
+    fn ms_until_expiry_entry(&self) -> u64 {
+        let Some(deadline) = self.store.next_deadline else { return u64::MAX };
+        let until_deadline = deadline.0.saturating_sub(self.clock.now().0);
+        if self.executed_index() < self.raft.commit_index() {
+            // The entries that the applier has yet to finish may remove the key.
+            return until_deadline.max(1);
+        }
         let has_readers = self.clock.monotonic_ms() < self.time.has_readers_until_ms;
         let is_committed = self.raft.commit_index() == self.raft.log().last_index();
-        let is_awaited = has_readers && is_committed && !self.time.is_timestamp_due;
-        let at_least = if is_awaited { 0 } else { CLOCK_ENTRY_MS_MIN.saturating_sub(idle_ms) };
-        until_due.max(at_least).min(self.idle_ms_max().saturating_sub(idle_ms))
+        let awaits_removal = deadline <= self.raft.last_timestamp();
+        if has_readers && is_committed && !awaits_removal {
+            return until_deadline;
+        }
+        until_deadline.max(CLOCK_ENTRY_MS_MIN.saturating_sub(self.clock.idle_ms()))
     }
 
     /// Servers that are short of space keep what is left for deletions.
