@@ -36,6 +36,8 @@ pub(crate) enum Flag {
     SetsDeadline,
     /// It reads only those fields of a hash that its arguments name.
     ReadsNamedFields,
+    /// It returns some fields of a hash, and is free to choose which.
+    ChoosesFields,
     /// It has the options of SORT, whose patterns may name any key.
     Sorts,
     /// It writes only if an option names a destination, as STORE does.

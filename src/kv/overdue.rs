@@ -10,11 +10,76 @@ use super::glob;
 use crate::config::limits::{OVERDUE_KEYS_MAX, OVERDUE_WORK_MAX};
 use crate::kv::bytes::{Bytes, Slice};
 use crate::kv::cluster::ClusterVersion;
+use crate::kv::clock::Clock;
+use crate::kv::collections::ExpiringHash;
 use crate::kv::command_flags::Flag;
 use crate::kv::read_context::{QueryContext, ReadClock};
 use crate::kv::reply::{ReadResult, Reply, TooOld};
 use crate::kv::request::{Action, DeadlineFormat, Query, Statement};
 use crate::kv::store::{Store, StoredDeadline};
+
+/// The fields of a hash on which the outcome of a read depends. In a large hash of sessions, some
+/// field is nearly always overdue, so a read must not wait for the fields that it does not use.
+#[derive(Clone, Copy)]
+enum UsedFields<'a> {
+    All,
+    /// It depends only on whether the key exists, which any one field proves.
+    Any,
+    Named(&'a [Bytes]),
+    /// It may choose its fields, and has returned these.
+    Returned(&'a Reply),
+}
+
+impl<'a> UsedFields<'a> {
+    fn of(read: &'a Action, outcome: &'a ReadResult) -> UsedFields<'a> {
+        match (read, outcome) {
+            // The expiry of a field after WATCH would abort the transaction.
+            (Action::Query(Query::Watch { .. }), _) => UsedFields::All,
+            (Action::Query(_), _) => UsedFields::Any,
+            (Action::Call(call), _) if call.spec().has(Flag::ReadsNamedFields) => {
+                UsedFields::Named(&call.arguments()[1..])
+            }
+            (Action::Call(call), ReadResult::Reply(reply))
+                if call.spec().has(Flag::ChoosesFields) && !matches!(reply, Reply::Error(_)) =>
+            {
+                UsedFields::Returned(reply)
+            }
+            _ => UsedFields::All,
+        }
+    }
+
+    /// Whether one of the fields has a deadline that `clock` has not reached, and that `is_affected`.
+    fn has_deadline(
+        self,
+        hash: &ExpiringHash,
+        clock: Clock,
+        is_affected: &dyn Fn(StoredDeadline) -> bool,
+    ) -> bool {
+        let is_field_affected = |field: &[u8]| {
+            hash.deadline(field).is_some_and(|at| !clock.has_reached(at) && is_affected(at))
+        };
+        match self {
+            UsedFields::All => hash.next_deadlines(clock).any(is_affected),
+            UsedFields::Any => hash.last_deadline(clock).is_some_and(is_affected),
+            UsedFields::Named(fields) => fields.iter().any(|field| is_field_affected(field)),
+            UsedFields::Returned(reply) => {
+                UsedFields::Any.has_deadline(hash, clock, is_affected)
+                    || has_string(reply, &is_field_affected)
+            }
+        }
+    }
+}
+
+/// Whether any string in a reply satisfies the condition. Fields and values are not told apart,
+/// because a value that equals the name of an overdue field costs no more than a wait.
+fn has_string(reply: &Reply, condition: &dyn Fn(&[u8]) -> bool) -> bool {
+    match reply {
+        Reply::Value(string) => condition(string),
+        Reply::List(items) => items.iter().any(|item| has_string(item, condition)),
+        Reply::Pairs(pairs) => pairs.iter().any(|[field, _]| has_string(field, condition)),
+        _ => false,
+    }
+}
 
 impl Store {
     /// Wraps the result in [`TooOld`] if it depends on an entry that is still to come. Only the
@@ -85,19 +150,14 @@ impl Store {
         mut affected: impl Iterator<Item = Slice<'a>>,
         is_affected: impl Fn(StoredDeadline) -> bool,
     ) -> bool {
-        // In a large hash of sessions, some field is nearly always overdue.
-        let named_fields = match read {
-            Action::Call(call) if call.spec().has(Flag::ReadsNamedFields) => {
-                call.arguments().get(1..)
-            }
-            _ => None,
-        };
-        let is_affected = |key: &Bytes| {
-            self.find(key).is_some_and(|found| {
-                let hash = found.value.expiring_hash().into_iter();
-                let of_fields = hash.flat_map(|it| it.future_deadlines(self.clock(), named_fields));
-                found.deadline.into_iter().chain(of_fields).any(&is_affected)
-            })
+        let used = UsedFields::of(read, outcome);
+        let is_affected = |key: &[u8]| {
+            let Some(found) = self.find(key) else { return false };
+            found.deadline.is_some_and(&is_affected)
+                || found
+                    .value
+                    .expiring_hash()
+                    .is_some_and(|hash| used.has_deadline(hash, self.clock(), &is_affected))
         };
         let query = match read {
             Action::Query(query) => query,
@@ -122,8 +182,8 @@ impl Store {
             Query::Scan { pattern: None, .. } => {
                 scans(&|_| true) && self.may_return(query, outcome, &is_affected)
             }
-            Query::Count => scans(&|_| true),
-            _ => query.keys().iter().any(is_affected),
+            Query::Count => scans(&is_affected),
+            _ => query.keys().iter().any(|key| is_affected(key)),
         }
     }
 
@@ -133,7 +193,7 @@ impl Store {
         &self,
         query: &Query,
         outcome: &ReadResult,
-        is_affected: &dyn Fn(&Bytes) -> bool,
+        is_affected: &dyn Fn(&[u8]) -> bool,
     ) -> bool {
         let returned = match outcome {
             ReadResult::Slow(_) => {

@@ -9,7 +9,7 @@ use std::ops::Range;
 use triomphe::Arc;
 
 use super::{Collection, Hash, SortedSet};
-use crate::kv::bytes::{Bytes, Slice};
+use crate::kv::bytes::Slice;
 use crate::kv::clock::Clock;
 use crate::kv::clock::StoredDeadline::{self, LogTime, TimeOfDay};
 
@@ -36,7 +36,7 @@ fn deadline_of(score: f64) -> StoredDeadline {
 }
 
 impl ExpiringHash {
-    pub(super) fn deadline(&self, field: &[u8]) -> Option<StoredDeadline> {
+    pub(in crate::kv) fn deadline(&self, field: &[u8]) -> Option<StoredDeadline> {
         self.deadlines.score(field).map(deadline_of)
     }
 
@@ -59,15 +59,13 @@ impl ExpiringHash {
         ranks.map(|rank| deadline_of(self.deadlines.nth(rank).1))
     }
 
-    /// The deadlines of these fields that `clock` has not reached, or else `next_deadlines`.
-    pub(in crate::kv) fn future_deadlines(
-        &self,
-        clock: Clock,
-        fields: Option<&[Bytes]>,
-    ) -> impl Iterator<Item = StoredDeadline> {
-        let named = fields.unwrap_or_default().iter().filter_map(|field| self.deadline(field));
-        let next = fields.is_none().then(|| self.next_deadlines(clock));
-        named.filter(move |it| !clock.has_reached(*it)).chain(next.into_iter().flatten())
+    /// The deadline of the field that will expire last, or `None` if some field never expires.
+    pub(in crate::kv) fn last_deadline(&self, clock: Clock) -> Option<StoredDeadline> {
+        if self.deadlines.len() < self.fields.len() {
+            return None;
+        }
+        let ranks = self.ranks(clock).into_iter().filter_map(|(all, _)| all.last());
+        ranks.map(|rank| deadline_of(self.deadlines.nth(rank).1)).max_by_key(|at| clock.ms_until(*at))
     }
 
     /// The number of fields that have expired and are still stored.

@@ -57,10 +57,10 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
         [Write Hash Fast] [At(0): ReadAndWrite] + AddsLittle + ComputesFloat,
         "adds to the field's floating-point value and returns the result";
     "HRANDFIELD" "key [count] [WITHVALUES]", at_least(1), Read(random_fields),
-        [Read Hash Slow] [At(0): Read],
+        [Read Hash Slow] [At(0): Read] + ChoosesFields,
         "returns random fields; a negative count allows repetitions";
     "HSCAN" "key cursor [MATCH glob] [COUNT n] [NOVALUES]", at_least(2), Read(scan),
-        [Read Hash Slow] [At(0): Read] + MatchesGlob,
+        [Read Hash Slow] [At(0): Read] + MatchesGlob + ChoosesFields,
         "returns the next cursor and some fields with their values";
 };
 

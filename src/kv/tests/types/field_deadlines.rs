@@ -168,6 +168,44 @@ fn a_read_of_named_fields_does_not_wait_for_the_others() {
 }
 
 #[test]
+fn a_read_of_the_key_alone_waits_only_for_the_last_field() {
+    let mut client = Client::with_offset(5000);
+    client.check("HSETEX h PX 99 FIELDS 1 a 1 \n HSETEX h PXAT 5500 FIELDS 1 b 1");
+    for line in ["EXISTS h", "TYPE h", "TTL h", "DBSIZE", "KEYS *", "SCAN 0", "HSCAN h 0 MATCH z"] {
+        assert!(!client.must_wait(line, 499, 0), "{line}");
+        assert!(client.must_wait(line, 500, 0), "{line}");
+        assert!(client.must_wait(line, 50, u64::MAX), "{line}");
+        let mut kept = client.clone();
+        kept.check("HSET h kept 1");
+        assert!(!kept.must_wait(line, 500, u64::MAX), "{line}");
+    }
+    assert!(client.must_wait("HLEN h", 100, 0));
+}
+
+#[test]
+fn a_page_or_a_sample_waits_only_if_it_has_an_overdue_field() {
+    let mut client = Client::with_offset(0);
+    client.check(&format!("HSETEX h PX 9999 {}", fields("#v", 600)));
+    client.check("HSETEX h PX 99 FIELDS 1 due 1");
+    let mut must_wait = |line: &str| {
+        let clock = ReadClock { now_ms: 200, correction_index: 0 };
+        let statement = client.statement(line);
+        let result = client.server.machine.read(statement, clock, usize::MAX);
+        let waits = matches!(result, ReadResult::TooOld(_));
+        let reply = super::render(&result.into_reply());
+        assert_eq!(waits, reply.contains("due"), "{line}: {reply}");
+        waits
+    };
+    assert!(must_wait("HSCAN h 0 COUNT 601"));
+    assert!(must_wait("HSCAN h 0 COUNT 601 NOVALUES MATCH d*"));
+    assert!(!must_wait("HSCAN h 0 COUNT 601 MATCH 0000*"));
+    for line in ["HRANDFIELD h 300", "HRANDFIELD h -300 WITHVALUES"] {
+        let waits = (0..40).filter(|_| must_wait(line)).count();
+        assert!((1..40).contains(&waits), "{line}: {waits}");
+    }
+}
+
+#[test]
 fn a_step_of_the_time_of_day_moves_no_duration_and_revives_no_field() {
     let mut client = Client::with_offset(5000);
     let count = 3 * EXPIRED_PER_CLOCK_ENTRY_MAX;
