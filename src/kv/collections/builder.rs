@@ -20,8 +20,8 @@ const DISCARDED_CHUNK_BYTES: usize = 32 * 1024;
 pub(in crate::kv) struct Builder {
     form: Form,
     tree: Tree,
-    /// Those of the fields in `tree`.
-    deadlines: SortedSet,
+    /// Those of the fields in `tree`, in the same order, as the entries of a sorted set.
+    deadlines: Option<Tree>,
     /// What the discarded elements add to the sum of the hashes.
     discarded: Sum,
 }
@@ -30,7 +30,7 @@ impl Builder {
     pub(in crate::kv) fn new(form: Form) -> Builder {
         let has_orders = !matches!(form, Form::List | Form::IntegerSet);
         let tree = Tree::new(Layout { has_orders, has_values: form.has_values() });
-        Builder { form, tree, deadlines: SortedSet::default(), discarded: Sum::default() }
+        Builder { form, tree, deadlines: None, discarded: Sum::default() }
     }
 
     /// Validates and adds the next element, in the order of [`Collection::each_element`].
@@ -73,7 +73,12 @@ impl Builder {
         ensure(self.may_follow(entry), "elements are not in order")?;
         self.tree.push(entry);
         if let Element::ExpiringField(field, _, deadline) = element {
-            self.deadlines.insert(field, expiring_hash::score_of(deadline.into()));
+            let mut long = None;
+            let mut bytes = [0; 8];
+            let name = Text::new(field, INLINE_MEMBER_BYTES_MAX, &mut long);
+            let value = encode_score(expiring_hash::score_of(deadline.into()), &mut bytes);
+            let deadlines = self.deadlines.get_or_insert_with(|| Tree::new(Trees::LAYOUT));
+            deadlines.push(Entry { order: entry.order, name, value });
         }
         Ok(())
     }
@@ -130,6 +135,11 @@ impl Builder {
             Form::Stream => return Err("a stream has a builder of its own"),
             Form::List => List::of_tree(tree).into(),
             Form::PackedHash | Form::Hash => {
+                let deadlines = match deadlines {
+                    None => SortedSet::default(),
+                    Some(by_name) if form == Form::Hash => SortedSet::of_table(by_name),
+                    Some(unordered) => SortedSet::of_entries(&unordered),
+                };
                 ExpiringHash { fields: Hash(table()), deadlines }.into()
             }
             Form::IntegerSet | Form::PackedSet | Form::Set => {

@@ -44,6 +44,24 @@ impl Default for SortedSet {
 }
 
 impl SortedSet {
+    /// From entries with distinct names, in any order.
+    pub(super) fn of_entries(entries: &Tree) -> SortedSet {
+        entries.iter().map(|entry| (entry.name.slice().into(), score_of(entry))).collect()
+    }
+
+    /// From entries in the order of a table. Sorting them once is much faster than inserting each.
+    pub(super) fn of_table(by_name: Tree) -> SortedSet {
+        if by_name.len() <= PACKED_SORTED_SET_MEMBERS_MAX {
+            return SortedSet::of_entries(&by_name);
+        }
+        let scored = by_name.iter().map(|it| Entry { order: score_order(score_of(it)), ..it });
+        let mut entries = Vec::from_iter(scored);
+        entries.sort_unstable_by(|a, b| a.order.cmp(&b.order).then_with(|| a.key().cmp(&b.key())));
+        let by_score = Tree::collect(Trees::LAYOUT, entries.into_iter());
+        let sum = by_name.iter().map(entry_hash).collect();
+        SortedSet(Members::Trees(Arc::new(Trees { by_score, by_name, sum })))
+    }
+
     pub(in crate::kv) fn len(&self) -> usize {
         match &self.0 {
             Members::Packed(packed) => packed.len(),
