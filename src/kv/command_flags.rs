@@ -12,6 +12,8 @@ pub(crate) enum Flag {
     MayGrow,
     /// It only moves what is stored, or hands it to a consumer, but may need a new key or record.
     MovesData,
+    /// It adds nothing but deadlines for existing fields. A renewal therefore adds nothing at all.
+    AddsOnlyDeadlines,
     /// It removes elements from a collection, and only its reply has them afterwards.
     Pops,
     /// It takes whole keys out of a database.

@@ -133,3 +133,6 @@ pub(crate) const CONFIRMING_WRITES: ClusterVersion = ClusterVersion::V10;
 pub(crate) const DATABASE_RIGHTS: ClusterVersion = ClusterVersion::V10;
 /// A script or a write that drains may carry the limits of single databases.
 pub(crate) const DATABASE_LIMITS: ClusterVersion = ClusterVersion::V10;
+/// A script that begins with HEXPIRE or HGETEX may use the reserve, like one that begins with
+/// EXPIRE.
+pub(crate) const FIELD_RENEWALS: ClusterVersion = ClusterVersion::V10;

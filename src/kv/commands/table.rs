@@ -218,6 +218,7 @@ impl Call {
     pub(crate) fn drains(&self) -> bool {
         let has = |flag| self.spec().has(flag);
         has(Flag::MovesData)
+            || has(Flag::AddsOnlyDeadlines)
             || has(Flag::EditsSubscriptions) && *self.arguments[2] == *b"ADD"
             || self.omits_destination()
     }

@@ -382,6 +382,11 @@ impl Action {
         }
     }
 
+    /// Like EXPIRE, such an action is executed even at `maxmemory`.
+    pub(crate) fn adds_only_deadlines(&self) -> bool {
+        matches!(self, Action::Call(call) if call.spec().has(Flag::AddsOnlyDeadlines))
+    }
+
     pub(crate) fn takes_lock(&self) -> bool {
         matches!(self, Action::Call(call) if call.spec().has(Flag::TakesLock))
     }

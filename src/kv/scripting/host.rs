@@ -380,11 +380,15 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
             return Err(Stop::Error(READ_ONLY.into()));
         }
         if self.progress.is_consumer.is_none() && parsed.spec.is_in(AclCategory::Write) {
-            let needs_space = parsed.action.needs_space();
+            let mut needs_space = parsed.action.needs_space();
+            let mut drains = self.start.claims.is_some() && parsed.action.drains();
+            if parsed.action.adds_only_deadlines() {
+                drains = self.entry.version >= since::FIELD_RENEWALS;
+                needs_space = !drains;
+            }
             if needs_space && limits.is_at_max_memory && !flags.allow_oom {
                 return Err(Stop::Error(OUT_OF_MEMORY.into()));
             }
-            let drains = self.start.claims.is_some() && parsed.action.drains();
             self.progress.is_consumer =
                 Some(!needs_space || parsed.spec.has(Flag::MovesData) || drains);
         }

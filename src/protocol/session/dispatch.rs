@@ -252,7 +252,7 @@ impl Session {
         &mut self,
         invocation: &Invocation,
     ) -> Result<(), InvalidRequest> {
-        let grows = |statement: &Statement| statement.action.needs_space();
+        let grows = |it: &Statement| it.action.needs_space() && !it.action.adds_only_deadlines();
         let error = || InvalidRequest::Coded(OUT_OF_MEMORY.into());
         match invocation {
             _ if !self.is_at_max_memory => Ok(()),

@@ -17,22 +17,22 @@ pub(in crate::kv::commands) const COMMANDS: &[CommandRow] = commands! {
     since V9 in Hash;
     "HEXPIRE" "key seconds [NX|XX|GT|LT] FIELDS numfields field [field ...]", at_least(5),
         Grow(|writer, arguments| expire(writer, arguments, EX)),
-        [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline,
+        [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline + AddsOnlyDeadlines,
         "sets the fields' time to live in seconds",
         help: EXPIRE_HELP;
     "HPEXPIRE" "key milliseconds [NX|XX|GT|LT] FIELDS numfields field [field ...]", at_least(5),
         Grow(|writer, arguments| expire(writer, arguments, PX)),
-        [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline,
+        [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline + AddsOnlyDeadlines,
         "sets the fields' time to live in milliseconds",
         help: EXPIRE_HELP;
     "HEXPIREAT" "key seconds [NX|XX|GT|LT] FIELDS numfields field [field ...]", at_least(5),
         Grow(|writer, arguments| expire(writer, arguments, EXAT)),
-        [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline,
+        [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline + AddsOnlyDeadlines,
         "sets the fields' expiry as a Unix time in seconds",
         help: EXPIRE_HELP;
     "HPEXPIREAT" "key milliseconds [NX|XX|GT|LT] FIELDS numfields field [field ...]", at_least(5),
         Grow(|writer, arguments| expire(writer, arguments, PXAT)),
-        [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline,
+        [Write Hash Fast] [At(0): Write] Arguments + SetsDeadline + AddsOnlyDeadlines,
         "sets the fields' expiry as a Unix time in milliseconds",
         help: EXPIRE_HELP;
     "HTTL" "key FIELDS numfields field [field ...]", at_least(4),
@@ -59,7 +59,8 @@ pub(in crate::kv::commands) const COMMANDS: &[CommandRow] = commands! {
         "returns the values of the fields, and deletes them";
     "HGETEX" "key [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|PERSIST] \
         FIELDS numfields field [field ...]", at_least(4), Grow(get_and_expire),
-        [Write Hash Fast] [At(0): ReadAndWrite] Element + SetsDeadline + RepeatsValues,
+        [Write Hash Fast] [At(0): ReadAndWrite] Element + SetsDeadline + RepeatsValues
+        + AddsOnlyDeadlines,
         "returns the values of the fields, and changes their expiry";
     "HSETEX" "key [NX|XX] [FNX|FXX] \
         [EX seconds|PX milliseconds|EXAT seconds|PXAT milliseconds|KEEPTTL] \

@@ -87,7 +87,7 @@ pub(crate) enum Run {
     /// cluster version 1 as a `Command`. The remaining kinds are calls.
     ParseWrite(fn(ParseLimits, Arguments<'_>) -> Parsed),
     Read(fn(Reader<'_>, Arguments<'_>) -> Executed),
-    /// It may need more memory, and is refused while the store is full unless it has `MovesData`.
+    /// It may need more memory, and is refused while the store is full unless the call drains it.
     Grow(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),
     /// It only removes data. If it may add anything, it needs the flag `MovesData`.
     Shrink(fn(&mut Writer<'_, '_>, Arguments<'_>) -> Executed),

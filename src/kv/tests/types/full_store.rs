@@ -34,8 +34,7 @@ const REFUSED: &str = "
     XGROUP CREATECONSUMER stream group NEW, RESTORE NEW 0 PAYLOAD, PFADD NEW v, PFMERGE NEW,
     GEOADD zset 1 1 NEW, GEORADIUS zset 0 0 inf M STORE NEW, MSETEX 1 NEW v EX 9,
     GEORADIUSBYMEMBER zset 0 1 KM STOREDIST NEW, GEOSEARCHSTORE NEW zset FROMMEMBER 0 BYBOX 1 1 KM,
-    HSETEX hash EX 9 FIELDS 1 NEW v, HGETEX hash EX 9 FIELDS 1 #, HEXPIRE hash 9 FIELDS 1 #,
-    HPEXPIRE hash 9000 FIELDS 1 #, HEXPIREAT hash 9999 FIELDS 1 #, HPEXPIREAT hash 9999 FIELDS 1 #,
+    HSETEX hash EX 9 FIELDS 1 NEW v,
     LEASE GRANT 9000, SET NEW v LEASE 2, SETLEASED NEW v LEASE 2, INCREX NEW EX 9";
 
 /// Those that it accepts, at least in the first round.
@@ -45,6 +44,8 @@ const ACCEPTED: &str = "
     RENAME # NEW, RENAMENX # NEW, MOVE # 1, SWAPDB 0 1, FLUSHDB, FLUSHALL, SORT list ALPHA,
     DELIFEQ # v, GEORADIUS zset 0 0 inf M, GEORADIUSBYMEMBER zset 0 1 KM,
     HGETDEL hash FIELDS 1 #, HPERSIST hash FIELDS 1 #,
+    HGETEX hash EX 9 FIELDS 1 #, HEXPIRE hash 9 FIELDS 1 #, HPEXPIRE hash 9000 FIELDS 1 #,
+    HEXPIREAT hash 9999 FIELDS 1 #, HPEXPIREAT hash 9999 FIELDS 1 #,
     HDEL hash #, LPOP list, RPOP list, LMPOP 1 list LEFT, BLPOP list 0, BRPOP list 0,
     BLMPOP 0 1 list LEFT, LREM list 0 #, LTRIM list 1 -1, LMOVE list NEW LEFT LEFT,
     RPOPLPUSH list NEW, BLMOVE list NEW LEFT LEFT 0, BRPOPLPUSH list NEW 0, SREM set #, SPOP set,
@@ -289,4 +290,17 @@ fn a_holder_repeats_its_lock_without_any_reserve() {
     assert_eq!(store.run("LOCK job v LEASE 2"), token);
     assert_eq!(store.run("LOCKQUEUE job v LEASE 2 WAIT 0"), token);
     assert!(store.run("LOCK other v LEASE 2").starts_with("-NOSPACE"));
+}
+
+#[test]
+fn a_field_is_renewed_without_any_reserve_and_gets_its_first_deadline_from_the_reserve() {
+    let mut store = FullStore::new();
+    assert_eq!(store.run("HEXPIRE hash 9 FIELDS 1 0"), "[:1]");
+    let in_script = "return redis.call('HEXPIRE', 'hash', 9, 'FIELDS', 1, 1)";
+    assert_eq!(store.eval(in_script, Vec::new()), "[:1]");
+    store.limit.reserve_bytes = 0;
+    assert_eq!(store.run("HEXPIRE hash 99 FIELDS 2 0 1"), "[:1 :1]");
+    assert_eq!(store.run("HGETEX hash PX 12345 FIELDS 1 0"), "[v]");
+    assert!(store.run("HEXPIRE hash 9 FIELDS 1 2").starts_with("-NOSPACE"));
+    store.client.check("HTTL hash FIELDS 1 2 => [:-1]");
 }
