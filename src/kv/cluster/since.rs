@@ -136,3 +136,5 @@ pub(crate) const DATABASE_LIMITS: ClusterVersion = ClusterVersion::V10;
 /// A script that begins with HEXPIRE or HGETEX may use the reserve, like one that begins with
 /// EXPIRE.
 pub(crate) const FIELD_RENEWALS: ClusterVersion = ClusterVersion::V10;
+/// A function puts back the variables of its library, and does not pay for loading it again.
+pub(crate) const RESTORED_LIBRARIES: ClusterVersion = ClusterVersion::V10;

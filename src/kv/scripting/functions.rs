@@ -151,7 +151,7 @@ impl Scripting<'_> {
             return refuse("Library '{}' already exists", &name);
         }
         let text = Bytes::from(text);
-        let outcome = lua::load_library(&name, &text, self.conversions);
+        let outcome = lua::load_library(&name, &text, self.conversions, lua::Reset::at(self.version));
         outcome.messages.iter().for_each(|(level, message)| self.log.push(*level, message));
         execution.charge_work((outcome.steps / cost::STEPS_PER_VISIT) as usize, 0)?;
         match outcome.error {

@@ -148,7 +148,8 @@ impl<'a> Scripting<'a> {
                 };
                 // The interpreter may have to compile the library again.
                 execution.budget().check_memory(lua::compile_bytes(library.text.len(), 0))?;
-                let program = Program::Function { library: &library, position };
+                let reset = lua::Reset::at(self.version);
+                let program = Program::Function { library: &library, position, reset };
                 self.call(execution, databases, entry, database, call, (program, flags))
             }
             ScriptAction::Run(call) => {

@@ -58,6 +58,7 @@ fn apply(machine: &mut StateMachine, entry: &str) -> String {
                 Some(("holding", words)) => holding(words),
                 Some(("confirming", words)) => confirming(words),
                 Some(("eval", json)) => encoding::encode(&eval(json), revision),
+                Some(("full", json)) => encoding::encode(&eval_on_full_store(json), revision),
                 Some(("function", json)) => encoding::encode(&function(json), revision),
                 Some(("fcall", json)) => encoding::encode(&fcall(json), revision),
                 _ => writes::encode_version_1(json, revision),
@@ -172,6 +173,14 @@ fn annotated(annotation: impl serde::Serialize, line: &str) -> byteview::ByteVie
 fn eval(json: &str) -> Proposal {
     let (text, keys, arguments) = serde_json::from_str(json).expect(json);
     script(ScriptAction::Run(Box::new(ScriptCall::of_text(text, keys, arguments))))
+}
+
+fn eval_on_full_store(json: &str) -> Proposal {
+    let (text, keys, arguments) = serde_json::from_str(json).expect(json);
+    let mut call = serde_json::json!(ScriptCall::of_text(text, keys, arguments));
+    call["limits"]["store_bytes_max"] = 1.into();
+    call["limits"]["reserve_bytes"] = 8000.into();
+    script(ScriptAction::Run(serde_json::from_str(&call.to_string()).expect(json)))
 }
 
 fn fcall(json: &str) -> Proposal {

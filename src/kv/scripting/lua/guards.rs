@@ -1,6 +1,6 @@
 //! The guards that instrumented code calls, as far as they are written in Rust.
 
-use mlua::{Lua, MultiValue, Result, Table, Value};
+use mlua::{Function, IntoLuaMulti, Lua, MultiValue, Result, Table, Value};
 
 use super::compiler::{Guard, OPERAND_MARKER};
 use super::libraries::arguments::as_number;
@@ -81,17 +81,29 @@ pub(super) fn install(lua: &Lua, environment: &Table) -> Result<()> {
 }
 
 /// Adds a guard of function libraries, whose argument is the number of a function.
-pub(super) fn install_for_scope(
+pub(super) fn install_for_scope<T: IntoLuaMulti + 'static>(
     lua: &Lua,
     environment: &Table,
     guard: Guard,
-    note: fn(&Lua, usize) -> Result<()>,
+    note: fn(&Lua, usize) -> Result<T>,
 ) -> Result<()> {
     let function = lua.create_function(move |lua, scope: usize| {
         meter::charge(lua, GUARD_STEPS)?;
         note(lua, scope)
     })?;
     environment.raw_set(guard.variable(), function)
+}
+
+/// Adds the guard `Save` when a library first needs it. The memory of a new interpreter can decide
+/// the outcome of a script, so the interpreter of an older entry must not have this guard.
+pub(super) fn install_save(lua: &Lua, environment: &Table) -> Result<()> {
+    if !environment.raw_get::<Value>(Guard::Save.variable())?.is_nil() {
+        return Ok(());
+    }
+    let save = lua.create_function(|lua, (setter, old): (Function, Value)| {
+        meter::save_variable(lua, setter, &old)
+    })?;
+    environment.raw_set(Guard::Save.variable(), save)
 }
 
 fn size(value: &Value) -> usize {

@@ -14,7 +14,7 @@
 //! | addresses, in the order of `next` | objects cannot be keys | `meter::tables` |
 //! | when garbage is collected | only at computed points; no weak tables | `meter` |
 //! | what earlier scripts have left | all shared tables are read-only | `globals` |
-//! | what earlier calls have left in a library | it is loaded again | `interpreter::functions` |
+//! | what earlier calls have left in a library | it is restored | `meter::library` |
 //! | the C library's `sin`, `pow`, `rand` and NaN | `libm`, and a seed from the entry | `math` |
 //! | its `strtod` and `sprintf` | numbers are read and printed in Rust | `conversions` |
 //!
@@ -48,6 +48,7 @@ pub(crate) mod tests;
 use std::cell::Cell;
 
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::library::Library;
 pub(crate) use conversions::Conversions;
 pub(crate) use host::{Host, Limit, Remainder, Resp, RespValue};
@@ -93,7 +94,24 @@ pub(crate) enum Program<'a> {
     Function {
         library: &'a Library,
         position: usize,
+        reset: Reset,
     },
+}
+
+/// How a library gets its original state back after a call has changed it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Reset {
+    /// It is loaded again.
+    #[default]
+    Reload,
+    /// The old values are put back, if that is possible.
+    Undo,
+}
+
+impl Reset {
+    pub(crate) fn at(version: ClusterVersion) -> Reset {
+        if version >= since::RESTORED_LIBRARIES { Reset::Undo } else { Reset::Reload }
+    }
 }
 
 /// One call of a script or a function.
@@ -136,9 +154,9 @@ pub(crate) fn check(digest: &Digest, text: &[u8], conversions: Conversions) -> R
 }
 
 /// Compiles a function library, and runs its top level.
-pub(crate) fn load_library(name: &Bytes, text: &Bytes, conversions: Conversions) -> LoadOutcome {
+pub(crate) fn load_library(name: &Bytes, text: &Bytes, conversions: Conversions, reset: Reset) -> LoadOutcome {
     let attempt = |mut interpreter: Interpreter, is_new| {
-        let outcome = interpreter.load_library(name, text, is_new);
+        let outcome = interpreter.load_library(name, text, reset, is_new);
         INTERPRETER.set(interpreter.into_reusable());
         outcome
     };

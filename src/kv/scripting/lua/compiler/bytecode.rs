@@ -1,11 +1,22 @@
 //! Reads and writes the binary chunks of Lua 5.1, in the byte order of this machine.
 
+use crate::kv::scripting::lua::Reset;
+
 const HEADER_BYTES: usize = 12;
+
+/// The head of a function without a source or lines, with one upvalue and one parameter.
+const SETTER_HEAD: [u8; size_of::<usize>() + 11] = {
+    let mut head = [0; _];
+    head[size_of::<usize>() + 8] = 1;
+    head[size_of::<usize>() + 9] = 1;
+    head
+};
 
 /// The operations that are instrumented or emitted, by their numbers in `lopcodes.h`.
 pub(super) mod op {
     pub const MOVE: u32 = 0;
     pub const LOADK: u32 = 1;
+    pub const GETUPVAL: u32 = 4;
     pub const GETGLOBAL: u32 = 5;
     pub const GETTABLE: u32 = 6;
     pub const SETGLOBAL: u32 = 7;
@@ -100,6 +111,7 @@ pub(super) struct Local<'a> {
 }
 
 /// A compiled function.
+#[derive(Default)]
 pub(super) struct Prototype<'a> {
     /// Its source, lines, and numbers of upvalues and parameters, as they were read.
     head: &'a [u8],
@@ -118,9 +130,26 @@ pub(super) struct Prototype<'a> {
     pub(super) upvalue_scopes: Vec<usize>,
     /// Only in a library: its own number, if a closure assigns to one of its variables.
     pub(super) assigned_scope: Option<usize>,
+    /// Only in a library: whether it saves the old value of an upvalue before it assigns to it.
+    pub(super) reset: Reset,
 }
 
 impl Prototype<'_> {
+    /// `function(value) upvalue = value end`, without a guard.
+    pub(super) fn setter() -> Self {
+        Prototype {
+            head: &SETTER_HEAD,
+            upvalue_count: 1,
+            register_count: 2,
+            code: vec![
+                Instruction::abc(op::SETUPVAL, 0, 0, 0),
+                Instruction::abc(op::RETURN, 0, 1, 0),
+            ],
+            lines: vec![0, 0],
+            ..Prototype::default()
+        }
+    }
+
     /// The length of the longest name that this function, or one nested in it, uses in a call.
     pub(super) fn name_len_max(&self) -> usize {
         let fields = self.code.iter().filter_map(|it| match it.op() {
@@ -208,8 +237,7 @@ impl<'a> Reader<'a> {
                 Some(Local { name: it.string()?, start: it.word()?, end: it.word()? })
             })?,
             upvalue_names: self.list(Self::string)?,
-            upvalue_scopes: Vec::new(),
-            assigned_scope: None,
+            ..Prototype::default()
         })
     }
 }

@@ -33,9 +33,11 @@ pub(in crate::kv::scripting::lua) enum Guard {
     Power,
     /// `()` refuses an assignment to a global variable.
     ReadOnly,
+    /// `(setter, old value)` keeps what it takes to undo an assignment to an upvalue.
+    Save,
     /// `(scope)`, at the start of a library's function whose variables a closure assigns to.
     Scope,
-    /// `(scope)`, before such an assignment.
+    /// `(scope)`, before such an assignment. Returns whether `Save` must be called.
     Upvalue,
     /// `(values…)`, before `...` is copied.
     Varargs,
@@ -60,6 +62,7 @@ impl Guard {
             Guard::Operands => "(operands)",
             Guard::Power => "(power)",
             Guard::ReadOnly => "(read-only)",
+            Guard::Save => "(save)",
             Guard::Scope => "(scope)",
             Guard::Upvalue => "(upvalue)",
             Guard::Varargs => "(varargs)",

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use super::bytecode::{BX_MAX, Constant, FIRST_CONSTANT, Instruction, Prototype, op};
 use super::guard::Guard;
 use super::source::OPERAND_MARKER;
-use crate::kv::scripting::lua::Conversions;
+use crate::kv::scripting::lua::{Conversions, Reset};
 use crate::kv::scripting::lua::meter::{LINE_OF_TAIL_CALL, Switch};
 
 /// Lua's limit on the registers of a function.
@@ -48,6 +48,7 @@ pub(super) fn instrument(
         registers: scratch,
         line: 0,
         constants: BTreeMap::new(),
+        setter: None,
     };
     if let Some(register) = out.function.argument_table {
         out.call(Guard::Allocate, &[Number(ARGUMENT_TABLE_BYTES)]);
@@ -76,7 +77,8 @@ pub(super) fn instrument(
         }
     }
     starts.push(out.function.code.len());
-    if out.registers > REGISTERS_MAX || out.function.constants.len() > BX_MAX as usize {
+    let operand_max = out.function.constants.len().max(out.setter.unwrap_or(0) as usize);
+    if out.registers > REGISTERS_MAX || operand_max > BX_MAX as usize {
         return Err("function or expression too complex");
     }
     function.register_count = out.registers as u8;
@@ -104,6 +106,8 @@ struct Emitter<'a, 'b> {
     line: u32,
     /// The indexes of the added constants.
     constants: BTreeMap<Constant<'a>, u32>,
+    /// The index of the added function that sets an upvalue.
+    setter: Option<u32>,
 }
 
 impl<'a> Emitter<'a, '_> {
@@ -119,7 +123,10 @@ impl<'a> Emitter<'a, '_> {
             op::SETUPVAL
                 if let Some(&scope) = self.function.upvalue_scopes.get(it.b() as usize) =>
             {
-                self.call(Guard::Upvalue, &[Number(scope)]);
+                match self.function.reset {
+                    Reset::Reload => self.call(Guard::Upvalue, &[Number(scope)]),
+                    Reset::Undo => self.save_upvalue(it.b(), scope),
+                }
             }
             op::SETGLOBAL => self.call(Guard::ReadOnly, &[]),
             op::ADD..=op::DIV if is_portable => self.read_operands(it, [b, c]),
@@ -172,6 +179,26 @@ impl<'a> Emitter<'a, '_> {
             op::SETLIST if it.c() != 0 => self.after_list(it),
             _ => {}
         }
+    }
+
+    /// `if guard(scope) then save(function(value) upvalue = value end, upvalue) end`
+    ///
+    /// Only Lua code can reach an upvalue, so the old value comes with a function that sets it.
+    fn save_upvalue(&mut self, upvalue: u32, scope: usize) {
+        let setter = *self.setter.get_or_insert_with(|| {
+            self.function.functions.push(Prototype::setter());
+            self.function.functions.len() as u32 - 1
+        });
+        let base = self.scratch;
+        self.call_at(base, Guard::Upvalue, &[Number(scope)], 1);
+        self.skip_unless(base, 5);
+        self.load_global(base, Guard::Save.variable());
+        self.emit(Instruction::abx(op::CLOSURE, base + 1, setter));
+        // This is the operand of `CLOSURE`, and names what the setter captures.
+        self.emit(Instruction::abc(op::GETUPVAL, 0, upvalue, 0));
+        self.emit(Instruction::abc(op::GETUPVAL, base + 2, upvalue, 0));
+        self.emit(Instruction::abc(op::CALL, base, 3, 1));
+        self.registers = self.registers.max(base + 3);
     }
 
     /// Emits the guard of the instruction that ends the open list with which `code` starts.

@@ -14,7 +14,7 @@ mod source;
 use mlua::chunk::ChunkMode;
 use mlua::{Error, Function, Lua, Table};
 
-use super::Conversions;
+use super::{Conversions, Reset};
 use super::meter::{self, Constants};
 use bytecode::Prototype;
 pub(super) use guard::Guard;
@@ -47,7 +47,7 @@ pub(super) fn compile(
     text: &[u8],
     environment: &Table,
 ) -> Result<(Function, Profile), String> {
-    compile_with(lua, name, text, environment, |_| {})
+    compile_with(lua, name, text, environment, &|_| {})
 }
 
 /// Compiles a function library, which also has guards for its upvalues.
@@ -55,8 +55,9 @@ pub(super) fn compile_library(
     lua: &Lua,
     text: &[u8],
     environment: &Table,
+    reset: Reset,
 ) -> Result<(Function, Profile), String> {
-    compile_with(lua, "@user_function", text, environment, scopes::mark)
+    compile_with(lua, "@user_function", text, environment, &|main| scopes::mark(main, reset))
 }
 
 fn compile_with(
@@ -64,7 +65,7 @@ fn compile_with(
     name: &str,
     text: &[u8],
     environment: &Table,
-    prepare: fn(&mut Prototype<'_>),
+    prepare: &dyn Fn(&mut Prototype<'_>),
 ) -> Result<(Function, Profile), String> {
     let parse = |text: &[u8]| {
         let chunk = lua.load(source::without_folding(text)).set_name(name);

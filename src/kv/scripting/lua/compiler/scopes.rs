@@ -6,9 +6,12 @@
 use std::collections::BTreeSet;
 
 use super::bytecode::{Prototype, op};
+use crate::kv::scripting::lua::Reset;
 
-/// Sets `upvalue_scopes` and `assigned_scope` of every function, before it is instrumented.
-pub(super) fn mark(main: &mut Prototype<'_>) {
+/// Sets `upvalue_scopes`, `assigned_scope` and `reset` of every function, before it is
+/// instrumented.
+pub(super) fn mark(main: &mut Prototype<'_>, reset: Reset) {
+    main.reset = reset;
     visit(main, &mut 0, &mut BTreeSet::new());
 }
 
@@ -30,6 +33,7 @@ fn visit(function: &mut Prototype<'_>, count: &mut usize, assigned: &mut BTreeSe
                         _ => function.upvalue_scopes[source.b() as usize],
                     });
                 }
+                inner.reset = function.reset;
                 visit(inner, count, assigned);
             }
             _ => {}

@@ -2,8 +2,9 @@
 //!
 //! Each call sees its library as it was just after loading. Running the top level for every call
 //! would do, but takes time in proportion to the library. So the loaded library is cached until a
-//! call changes it, which the meter notices. Loading is a run of its own with fixed limits, so it
-//! has the same result whenever a server repeats it, and a call pays the same with or without it.
+//! call changes it in a way that the meter cannot undo. Loading is a run of its own with fixed
+//! limits, so it has the same result whenever a server repeats it, and a call pays the same with or
+//! without it.
 
 use std::rc::Rc;
 
@@ -15,7 +16,7 @@ use crate::kv::bytes::Bytes;
 use crate::kv::library::{FunctionInfo, Library};
 use crate::kv::scripting::lua::meter::{self, Halt, Heap, LibraryState, Phase};
 use crate::kv::scripting::lua::registration::Loader;
-use crate::kv::scripting::lua::{Host, Invocation, Limit, Resp, RespValue, compiler, errors, math};
+use crate::kv::scripting::lua::{Host, Invocation, Limit, Resp, RespValue, Reset, compiler, errors, guards, math};
 
 /// What loading a library has led to.
 #[derive(Default)]
@@ -45,11 +46,20 @@ impl Host for LoadOutcome {
     fn restart(&mut self) {}
 }
 
+/// The function at a position of its library.
+pub(super) struct Callee<'a> {
+    pub(super) library: &'a Library,
+    pub(super) position: usize,
+    pub(super) reset: Reset,
+}
+
 pub(super) struct CompiledLibrary {
     text: Bytes,
+    /// It decides how the text is compiled.
+    reset: Reset,
     chunk: RegistryKey,
     costs: Costs,
-    /// `None` after a call has changed it.
+    /// `None` after a call has left it changed.
     instance: Option<Instance>,
 }
 
@@ -67,10 +77,11 @@ impl Interpreter {
         &mut self,
         name: &Bytes,
         text: &Bytes,
+        reset: Reset,
         is_new: bool,
     ) -> Result<LoadOutcome, Halt> {
         let mut outcome = LoadOutcome::default();
-        let mut library = match self.take_library(name, text) {
+        let mut library = match self.take_library(name, text, reset) {
             Ok(library) => library,
             Err(error) => return Ok(LoadOutcome { error: Some(error), ..outcome }),
         };
@@ -84,7 +95,7 @@ impl Interpreter {
             let load = || self.loader().load(lua, &self.globals, chunk);
             match self.globals.libraries.with_host(lua, &mut outcome, load)? {
                 Ok(registered) => {
-                    let (state, kept) = meter::end_loading(lua)?;
+                    let (state, kept) = meter::end_loading(lua, reset)?;
                     let callbacks = lua.create_registry_value(registered.callbacks)?;
                     let kept = lua.create_registry_value(kept)?;
                     library.instance = Some(Instance { state: Rc::new(state), callbacks, kept });
@@ -126,12 +137,12 @@ impl Interpreter {
     }
 
     /// Removes a library from the cache, or compiles it. The error is the reply.
-    fn take_library(&mut self, name: &Bytes, text: &Bytes) -> Result<CompiledLibrary, Vec<u8>> {
+    fn take_library(&mut self, name: &Bytes, text: &Bytes, reset: Reset) -> Result<CompiledLibrary, Vec<u8>> {
         let lua = &self.lua;
         lua.expire_registry_values();
         if let Some(library) = self.libraries.remove(name) {
             self.text_bytes -= library.text.len();
-            if library.text == *text {
+            if library.text == *text && library.reset == reset {
                 return Ok(CompiledLibrary { text: text.clone(), ..library });
             }
         }
@@ -141,20 +152,23 @@ impl Interpreter {
             meter::finish(lua);
             self.loader = Some(loader.expect("setting up the loader depends on no input"));
         }
+        if reset == Reset::Undo {
+            guards::install_save(lua, &self.globals.environment)
+                .expect("setting up a guard depends on no input");
+        }
         // The line break stays, so that the lines keep their numbers.
         let code = &text[memchr::memchr(b'\n', text).unwrap_or(0)..];
         let refusal = |error: String| format!("ERR Error compiling function: {error}").into_bytes();
         let (chunk, profile) =
-            compiler::compile_library(lua, code, &self.globals.environment).map_err(refusal)?;
+            compiler::compile_library(lua, code, &self.globals.environment, reset).map_err(refusal)?;
         let chunk = lua.create_registry_value(chunk).map_err(|it| refusal(it.to_string()))?;
         let costs = Costs::of(code, profile);
-        Ok(CompiledLibrary { text: text.clone(), chunk, costs, instance: None })
+        Ok(CompiledLibrary { text: text.clone(), reset, chunk, costs, instance: None })
     }
 
-    /// Calls the function at this position of its library.
     pub(super) fn run_function(
         &mut self,
-        (library, position): (&Library, usize),
+        Callee { library, position, reset }: Callee<'_>,
         invocation: &Invocation<'_>,
         steps_left: &mut u64,
         host: &mut dyn Host,
@@ -165,8 +179,8 @@ impl Interpreter {
             std::ptr::eq(text, &*library.text) || text.len() < 64 && *text == *library.text
         };
         let cached = self.libraries.get(&library.name);
-        if !cached.is_some_and(|it| it.instance.is_some() && is_same(&it.text))
-            && let Some(error) = self.load_library(&library.name, &library.text, is_new)?.error
+        if !cached.is_some_and(|it| it.instance.is_some() && it.reset == reset && is_same(&it.text))
+            && let Some(error) = self.load_library(&library.name, &library.text, reset, is_new)?.error
         {
             return Ok(RespValue::Error(error));
         }
@@ -180,10 +194,12 @@ impl Interpreter {
                 Ok(callbacks) => callbacks.raw_get(position + 1)?,
                 Err(error) => return Ok(RespValue::Error(error)),
             };
-            self.call(callback, name, invocation)
+            let reply = self.call(callback, name, invocation)?;
+            meter::undo_changes(&self.lua)?;
+            Ok(reply)
         });
         if !is_single_use
-            && matches!(account.phase, Phase::Calling(None))
+            && account.has_changed_library()
             && let Some(compiled) = self.libraries.get_mut(&library.name)
         {
             compiled.instance = None;

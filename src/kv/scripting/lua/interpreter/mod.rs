@@ -12,7 +12,7 @@ use super::meter::{self, Halt, Heap, Meter};
 use super::registration::Loader;
 use super::{Conversions, Digest, Host, Invocation, Limit, Program, RespValue, errors, math};
 use crate::kv::bytes::Bytes;
-use functions::CompiledLibrary;
+use functions::{Callee, CompiledLibrary};
 pub(crate) use functions::LoadOutcome;
 
 /// Between scripts, garbage is collected when it exceeds the live memory by this much.
@@ -132,14 +132,9 @@ impl Interpreter {
     ) -> Result<RespValue, Halt> {
         let (digest, text) = match invocation.program {
             Program::Script { digest, text } => (digest, text),
-            Program::Function { library, position } => {
-                return self.run_function(
-                    (library, position),
-                    invocation,
-                    steps_left,
-                    host,
-                    is_new,
-                );
+            Program::Function { library, position, reset } => {
+                let function = Callee { library, position, reset };
+                return self.run_function(function, invocation, steps_left, host, is_new);
             }
         };
         let (script, costs) = match self.load(digest, text) {

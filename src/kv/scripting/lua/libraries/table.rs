@@ -111,7 +111,12 @@ fn prepare_shift(lua: &Lua, table: &Table, count: i64, last: i64, clears: bool) 
     meter::check_writable(lua, table)?;
     meter::charge(lua, count as u64)?;
     meter::count_lookup(lua, table.clone(), 2 * count as u64)?;
-    meter::assign(lua, table.clone(), &Value::Integer(last), clears)
+    meter::assign(lua, table.clone(), &Value::Integer(last), clears)?;
+    if count > 0 {
+        // The meter does not see the elements that move.
+        meter::note_write(lua, table)?;
+    }
+    Ok(())
 }
 
 fn insert(call: &Arguments<'_>) -> Result<Vec<Value>> {

@@ -11,7 +11,7 @@
 //! | `memory.rs`, `heap.rs` | allocations, the collector, and the limit on memory |
 //! | `strings.rs`, `similar.rs` | the cost of making a string |
 //! | `tables.rs`, `chains.rs`, `removals.rs` | the cost of using a table |
-//! | `library.rs` | whether a call has changed its function library |
+//! | `library.rs` | what a call has changed in its function library |
 //! | `position.rs` | the line of an error |
 
 mod chains;
@@ -38,7 +38,7 @@ pub(super) use current::meter;
 pub(super) use heap::Heap;
 pub(super) use library::{
     LibraryState, Phase, end_loading, note_assignment, note_hidden_state, note_scope, note_write,
-    start_call,
+    save_variable, start_call, undo_changes,
 };
 pub(super) use memory::{
     allocate, check_buffer, check_memory, check_result, collect, count_name, hold,
@@ -125,6 +125,8 @@ pub(super) struct Meter {
     pub(super) heap: Option<Heap>,
     pub(super) halt: Option<Halt>,
     pub(super) phase: Phase,
+    /// For each change to the library that can be undone, the first of its kept values.
+    saved_changes: Vec<usize>,
     /// No other script has run in this interpreter.
     is_new: bool,
     /// The run has paid for moving to a new interpreter.

@@ -10,7 +10,7 @@
 use mlua::{Lua, Result, Table, Value};
 
 use super::chains::{Chains, KEY_BYTES, Key};
-use super::library::{note_hidden_state, note_new_table, note_write};
+use super::library::{note_hidden_state, note_new_table, note_overwrite, note_write};
 use super::removals::{Pattern, Size};
 use super::{Switch, allocate, charge, fail, keep, meter, shared, stop, switch_on};
 use crate::kv::scripting::lua::host::Limit;
@@ -230,7 +230,11 @@ fn count_write(
         return Err(fail(lua, &format!("a {kind} cannot be a table key in a replicated script")));
     }
     charge(lua, WRITE_STEPS + 3 * recorded(lua, table, Record::lookup_steps))?;
-    note_write(lua, table)?;
+    if is_present {
+        note_overwrite(lua, table, key)?;
+    } else {
+        note_write(lua, table)?;
+    }
     let Some(hashed) = key_of(key) else { return Ok(()) };
     if !is_present {
         count_insertion(lua, table, key, hashed)?;

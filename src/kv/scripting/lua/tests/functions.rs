@@ -4,13 +4,13 @@ use super::{Counter, ENTRY_BYTES, forget_history, render, run};
 use crate::config::limits::SCRIPT_STEPS_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::library::Library;
-use crate::kv::scripting::lua::{self, Conversions, Invocation, Program};
+use crate::kv::scripting::lua::{self, Conversions, Invocation, Program, Reset};
 
 /// A library with the function `f`, which has `body`.
-fn load(top_level: &str, body: &str) -> Result<Library, String> {
+fn load(top_level: &str, body: &str, reset: Reset) -> Result<Library, String> {
     let text = format!("#!lua\n{top_level}\nredis.register_function('f', function() {body} end)");
     let (name, text) = (Bytes::from("l"), Bytes::from(text));
-    let outcome = lua::load_library(&name, &text, Conversions::Portable);
+    let outcome = lua::load_library(&name, &text, Conversions::Portable, reset);
     match outcome.error {
         Some(error) => Err(String::from_utf8_lossy(&error).into_owned()),
         None => Ok(Library { name, text, functions: outcome.functions }),
@@ -18,9 +18,9 @@ fn load(top_level: &str, body: &str) -> Result<Library, String> {
 }
 
 /// The result of `f`, and its steps.
-fn call(library: &Library) -> (String, u64) {
+fn call(library: &Library, reset: Reset) -> (String, u64) {
     let invocation = Invocation {
-        program: Program::Function { library, position: library.functions.len() - 1 },
+        program: Program::Function { library, position: library.functions.len() - 1, reset },
         keys: &[b"key"],
         arguments: &[b"7"],
         seed: 0,
@@ -66,27 +66,58 @@ fn every_call_finds_its_library_as_it_was_after_loading() {
             "falsefalse",
         ),
         ("local n = 0", "n = n + 1 for i = 1, 6e6 do end return n", "1"),
+        ("local n = 0", "for i = 1, 5 do n = n + i end return n", "15"),
+        ("local n = 0", "for i = 1, 5000 do n = n + 1 end return n", "5000"),
+        ("local n", "local old = n n = {} return type(old)", "nil"),
+        ("local n = 0", "pcall(function() n = n + 1 error() end) return n", "1"),
+        ("local n = 0", "n = n + 1 if n == 1 then while true do end end", "Steps"),
+        ("local t = {1}", "t[1] = t[1] + 1 t = {t[1]} t[1] = t[1] + 1 return t[1]", "3"),
+        ("local t = {1, 2, 3}", "table.remove(t, 1) return t[1] .. t[2]", "23"),
+        ("local t = {1, 2, 3}", "table.insert(t, 1, table.remove(t)) return t[1] .. t[3]", "32"),
+        (
+            "local t = {a = 1, b = 2, c = 3}",
+            "local s = '' for k, v in pairs(t) do s = s .. k .. v t[k] = nil end return s",
+            "a1c3b2",
+        ),
     ];
-    for (top_level, body, expected) in cases {
-        let library = load(top_level, body).expect(body);
-        let first = call(&library);
-        assert_eq!(first.0, expected, "{body}");
-        assert_eq!(call(&library), first, "again: {body}");
-        assert_eq!(run("return #('x'):rep(1e6) .. KEYS[1] .. type(pairs)"), "1000000keyfunction");
-        assert_eq!(call(&library), first, "after a script and a collection: {body}");
-        forget_history();
-        assert_eq!(call(&library), first, "in a new interpreter: {body}");
+    for reset in [Reset::Reload, Reset::Undo] {
+        for (top_level, body, expected) in cases {
+            let library = load(top_level, body, reset).expect(body);
+            let first = call(&library, reset);
+            assert_eq!(first.0, expected, "{body}");
+            assert_eq!(call(&library, reset), first, "again: {body}");
+            let script = "return #('x'):rep(1e6) .. KEYS[1] .. type(pairs)";
+            assert_eq!(run(script), "1000000keyfunction");
+            assert_eq!(call(&library, reset), first, "after a script and a collection: {body}");
+            forget_history();
+            assert_eq!(call(&library, reset), first, "in a new interpreter: {body}");
+        }
     }
 }
 
 #[test]
-fn only_a_call_that_changes_its_library_pays_for_loading_it() {
+fn only_a_change_that_is_not_undone_pays_for_loading_the_library() {
     let top_level = "local calls, t = 0, {} for i = 1, 2000 do t[i] = {} end";
-    let steps = |body| call(&load(top_level, body).expect(body)).1;
-    let reading = steps("local n, u = calls, {} ;(function() n = n + 1 end)() u[1] = t[n]");
-    assert!(reading < 10_000, "{reading}");
-    assert!(steps("calls = calls + 1") > 100_000);
-    assert!(steps("t[1].x = 1") > 100_000);
+    let pays = |body, reset| call(&load(top_level, body, reset).expect(body), reset).1 > 10_000;
+    for (body, pays_without_undo, pays_with_undo) in [
+        ("local n, u = calls, {} ;(function() n = n + 1 end)() u[1] = t[n]", false, false),
+        ("calls = calls + 1", true, false),
+        ("t[1] = 1 table.remove(t)", true, false),
+        ("t[1].x = 1", true, true),
+    ] {
+        assert_eq!(pays(body, Reset::Reload), pays_without_undo, "{body}");
+        assert_eq!(pays(body, Reset::Undo), pays_with_undo, "{body}");
+    }
+}
+
+/// The cache still has the library of the old version when the cluster version is raised.
+#[test]
+fn a_call_pays_the_same_whichever_version_has_loaded_its_library() {
+    let calls = [Reset::Reload, Reset::Undo].map(|loaded_with| {
+        let body = "if n > 0 then return end local m = 0 ;(function() m = 1 end)() n = 1";
+        call(&load("local n = 0", body, loaded_with).expect(body), Reset::Undo)
+    });
+    assert_eq!(calls[0], calls[1]);
 }
 
 #[test]
@@ -99,7 +130,7 @@ fn loading_has_limits_and_leaves_the_sandbox_intact() {
         ("redis.call('PING')", "nonexistent global variable 'call'"),
         ("local random = math.random", "nonexistent global variable 'math'"),
     ] {
-        let error = load(top_level, "").expect_err(top_level);
+        let error = load(top_level, "", Reset::Undo).expect_err(top_level);
         assert!(error.contains(problem), "{top_level}: {error}");
         assert_eq!(run("return math.floor(redis.call('PING')) .. KEYS[1]"), "1key");
     }
