@@ -11,6 +11,7 @@
 //! third of the memory, so the sum can exceed the memory.
 
 use super::limits::{
+    COMPILED_BYTES_MAX,
     CHANGE_BUFFER_BYTES_MAX, ENTRY_MEMORY_BYTES, ENTRY_MEMORY_BYTES_MIN, UNCOMMITTED_BYTES_MAX,
     UNDELIVERED_BYTES_MAX, USUAL_REQUEST_BYTES_MAX,
 };
@@ -125,7 +126,7 @@ const TABLE: [Row; POOLS] = {
         (Subscribers, "subscribers", Weight(2), 0, UNDELIVERED_BYTES_MAX as u64, Drop),
         (Monitors, "monitors", Weight(1), 0, 16 * MIB, Drop),
         (Tombstones, "tombstones", Weight(1), 0, 288 * MIB, Drop),
-        (CompiledScripts, "compiled_scripts", Weight(2), 0, 16 * MIB, Drop),
+        (CompiledScripts, "compiled_scripts", Weight(2), 0, COMPILED_BYTES_MAX as u64, Drop),
         (Snapshots, "snapshots", Weight(2), 0, UNLIMITED, Wait),
     ]
 };

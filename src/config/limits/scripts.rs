@@ -60,6 +60,10 @@ pub(crate) const LUA_DOCUMENT_DEPTH_MAX: usize = 1_000;
 /// budget of an entry is enough for FUNCTION RESTORE to compile as much.
 pub(crate) const LIBRARIES_BYTES_MAX: usize = 4 << 20;
 
+/// The most memory for compiled scripts and libraries. All libraries must fit at once, or calls in
+/// turn would compile them again and again. Ordinary code takes about six times its text.
+pub(crate) const COMPILED_BYTES_MAX: usize = 16 * LIBRARIES_BYTES_MAX;
+
 /// The steps and the allocations that the top level of a library may take. They do not follow the
 /// entry's budget, because a server loads the library again whenever its cache lacks it.
 pub(crate) const LIBRARY_LOAD_STEPS_MAX: u64 = 2_000_000;

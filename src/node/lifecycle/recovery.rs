@@ -308,7 +308,9 @@ fn replay_journal(
     let mut replay_watch = ReplayWatch::start(&config.data, outline.last().index);
     let (skipped, start) = (read_skipped(&config.data)?, Instant::now());
     let mut watch = replay_watch.unless_suspect_is_after(restart.compacted);
-    kv::limit_script_cache(plan.size(Pool::CompiledScripts));
+    // No client is served yet, so the cache can borrow their memory.
+    let cache_bytes = plan.size(Pool::CompiledScripts) + plan.size(Pool::Clients);
+    kv::limit_script_cache(cache_bytes.min(crate::config::limits::COMPILED_BYTES_MAX));
     let mut defragment = defragmenter::during_start(Gauge::new(plan.clone()));
     journal.read_entries(outline, &mut |mut entry| {
         if state_file::replace_if_skipped(&skipped, &mut entry) {

@@ -47,6 +47,7 @@ pub(crate) mod tests;
 
 use std::cell::Cell;
 
+use crate::config::limits::COMPILED_BYTES_MAX;
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::library::Library;
@@ -61,7 +62,7 @@ thread_local! {
     /// Only a cache: no result depends on whether it exists, or on what it has run.
     static INTERPRETER: Cell<Option<Interpreter>> = const { Cell::new(None) };
     /// The memory for the compiled scripts in it. A full cache is emptied.
-    static CACHE_BYTES_MAX: Cell<usize> = const { Cell::new(16 << 20) };
+    static CACHE_BYTES_MAX: Cell<usize> = const { Cell::new(COMPILED_BYTES_MAX) };
 }
 
 /// Limits the compiled scripts that this thread keeps.

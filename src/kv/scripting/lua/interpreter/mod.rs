@@ -15,8 +15,10 @@ use crate::kv::bytes::Bytes;
 use functions::{Callee, CompiledLibrary};
 pub(crate) use functions::LoadOutcome;
 
-/// Between scripts, garbage is collected when it exceeds the live memory by this much.
+/// Between scripts, garbage is collected when it exceeds the live memory by `GARBAGE_BYTES`. The
+/// cache's size does not count the garbage, so that also has a maximum.
 const GARBAGE_BYTES: usize = 256 << 10;
+const GARBAGE_BYTES_MAX: usize = 16 << 20;
 
 /// How many runs share the cost of compiling a script, unless it may be too large for the cache.
 const RUNS_PER_COMPILATION: u64 = 64;
@@ -232,7 +234,8 @@ impl Interpreter {
         if self.is_tainted {
             return None;
         }
-        if self.lua.used_memory() > 2 * self.live_bytes + GARBAGE_BYTES {
+        let garbage_bytes_max = (self.live_bytes + GARBAGE_BYTES).min(GARBAGE_BYTES_MAX);
+        if self.lua.used_memory() > self.live_bytes + garbage_bytes_max {
             // KEYS and ARGV stay set after a run, which would keep their contents alive.
             for name in ["KEYS", "ARGV"] {
                 self.globals.set(name, Value::Boolean(false)).ok()?;

@@ -1,7 +1,7 @@
 //! A function has one result and one charge, whatever the interpreter has cached.
 
 use super::{Counter, ENTRY_BYTES, forget_history, render, run};
-use crate::config::limits::SCRIPT_STEPS_MAX;
+use crate::config::limits::{LIBRARIES_BYTES_MAX, SCRIPT_STEPS_MAX};
 use crate::kv::bytes::Bytes;
 use crate::kv::library::Library;
 use crate::kv::scripting::lua::{self, Conversions, Invocation, Program, Reset};
@@ -133,5 +133,22 @@ fn loading_has_limits_and_leaves_the_sandbox_intact() {
         let error = load(top_level, "", Reset::Undo).expect_err(top_level);
         assert!(error.contains(problem), "{top_level}: {error}");
         assert_eq!(run("return math.floor(redis.call('PING')) .. KEYS[1]"), "1key");
+    }
+}
+
+#[test]
+fn all_libraries_within_their_limit_stay_compiled() {
+    let function = "do local function run(keys) local job = redis.call('HGETALL', keys[1]) \
+        local out = {} for n = 1, #job, 2 do out[job[n]] = job[n + 1] end return out end end\n";
+    let text = function.repeat(LIBRARIES_BYTES_MAX / 16 / function.len());
+    forget_history();
+    let mut cached_bytes = 0;
+    for number in 0..16 {
+        let name = Bytes::from(format!("l{number}"));
+        let text = Bytes::from(format!("#!lua\n{text}"));
+        let outcome = lua::load_library(&name, &text, Conversions::Portable, Reset::Undo);
+        assert_eq!(outcome.error, None);
+        assert!(lua::script_cache_bytes() > cached_bytes, "the cache was emptied at {number}");
+        cached_bytes = lua::script_cache_bytes();
     }
 }
