@@ -148,6 +148,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         };
         if outcome.is_err() {
             self.undo();
+        } else {
+            self.progress.checkpoint.discard(self.databases);
         }
         outcome
     }

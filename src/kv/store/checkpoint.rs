@@ -6,7 +6,6 @@
 
 use super::leases::{LeasedKeys, Leases};
 use super::table::{Large, NewValue, RowHeader};
-use super::tombstones::Tombstones;
 use super::{Databases, HeldPops, Store};
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
@@ -14,11 +13,12 @@ use crate::kv::database::Database;
 /// The number of keys that are saved one by one. They are searched linearly.
 const SAVED_KEYS_MAX: usize = 32;
 
-/// The state before some writes. Each write must be announced before it happens.
+/// The state before some writes. Each write must be announced before it happens, and the
+/// checkpoint must end with `restore` or `discard`.
 #[derive(Default)]
 pub(in crate::kv) struct Checkpoint {
-    /// The database of the saved keys, with its tombstones and its held pops.
-    database: Option<(Database, Tombstones, HeldPops)>,
+    /// The database of the saved keys, with its held pops. Its tombstones record their own changes.
+    database: Option<(Database, HeldPops)>,
     /// The leases, if there are any, and the keys under them in that database.
     leases: Option<Box<(Leases, LeasedKeys)>>,
     /// Each with its row, if it had one.
@@ -29,7 +29,7 @@ pub(in crate::kv) struct Checkpoint {
 
 impl Checkpoint {
     /// Announces a write to this key, its deadline, its lease, its tombstone or its held pops.
-    pub(in crate::kv) fn save_key(&mut self, all: &Databases, database: Database, key: &Bytes) {
+    pub(in crate::kv) fn save_key(&mut self, all: &mut Databases, database: Database, key: &Bytes) {
         if self.clone.is_some() {
             return;
         }
@@ -39,10 +39,12 @@ impl Checkpoint {
             return self.save_all(all);
         }
         if self.keys.iter().all(|(saved, _)| saved != key) {
+            if self.database.is_none() {
+                let store = all.get_mut(database);
+                store.tombstones.begin_undo();
+                self.database = Some((database, store.held_pops.clone()));
+            }
             let store = all.get(database);
-            self.database.get_or_insert_with(|| {
-                (database, store.tombstones.clone(), store.held_pops.clone())
-            });
             if self.keys.is_empty() && all.leases.is_used() {
                 self.leases = Some(Box::new((all.leases.clone(), store.leased.clone())));
             }
@@ -51,8 +53,23 @@ impl Checkpoint {
     }
 
     /// Announces any write.
-    pub(in crate::kv) fn save_all(&mut self, all: &Databases) {
-        self.clone.get_or_insert_with(|| all.clone());
+    pub(in crate::kv) fn save_all(&mut self, all: &mut Databases) {
+        if self.clone.is_none() {
+            self.clone = Some(all.clone());
+            // The clone has what was recorded so far, and covers the later changes.
+            self.stop_recording(all);
+        }
+    }
+
+    /// Makes the writes final.
+    pub(in crate::kv) fn discard(self, all: &mut Databases) {
+        self.stop_recording(all);
+    }
+
+    fn stop_recording(&self, all: &mut Databases) {
+        if let Some((database, _)) = self.database {
+            all.get_mut(database).tombstones.end_undo();
+        }
     }
 
     /// Undoes the writes. Their events are the caller's to drop.
@@ -60,9 +77,10 @@ impl Checkpoint {
         if let Some(clone) = self.clone {
             all.roll_back(clone);
         }
-        if let Some((database, tombstones, held_pops)) = self.database {
+        if let Some((database, held_pops)) = self.database {
             let store = all.get_mut(database);
-            (store.tombstones, store.held_pops) = (tombstones, held_pops);
+            store.tombstones.undo();
+            store.held_pops = held_pops;
             self.keys.into_iter().for_each(|(key, row)| store.restore_row(&key, row));
             if let Some((leases, leased)) = self.leases.map(|saved| *saved) {
                 store.leased = leased;

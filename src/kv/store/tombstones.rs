@@ -43,6 +43,17 @@ pub(in crate::kv) struct Tombstones {
     sum: Sum,
     /// Total size of the keys.
     bytes: usize,
+    /// Present only while a script runs that may have to be undone.
+    undo: Option<Undo>,
+}
+
+/// What it takes to undo changes. A clone would do, but each later change would then copy a path
+/// in both trees.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Undo {
+    horizon: u64,
+    /// Each key whose tombstone has changed, with the index that the tombstone had. Oldest first.
+    changes: Vec<(KeyBytes, Option<u64>)>,
 }
 
 fn hash(key: &[u8], index: u64) -> u64 {
@@ -69,7 +80,36 @@ impl Tombstones {
         if self.by_key.contains_key(key)
             && let Some((key, index)) = self.by_key.remove_with_key(key)
         {
+            self.note_change(key.name(), Some(index));
             self.subtract(key.name(), index);
+        }
+    }
+
+    /// Starts to record what [`undo`](Self::undo) needs.
+    pub(super) fn begin_undo(&mut self) {
+        self.undo = Some(Undo { horizon: self.horizon, changes: Vec::new() });
+    }
+
+    /// Makes the changes since `begin_undo` final.
+    pub(super) fn end_undo(&mut self) {
+        self.undo = None;
+    }
+
+    /// Takes back the changes since `begin_undo`.
+    pub(super) fn undo(&mut self) {
+        let Undo { horizon, changes } = self.undo.take().expect("the changes were recorded");
+        for (name, earlier) in changes.into_iter().rev() {
+            match earlier {
+                Some(index) => self.insert(Key::new(name), index),
+                None => self.remove(&Key::new(&name[..])),
+            }
+        }
+        self.horizon = horizon;
+    }
+
+    fn note_change(&mut self, name: &KeyBytes, earlier: Option<u64>) {
+        if let Some(undo) = &mut self.undo {
+            undo.changes.push((name.clone(), earlier));
         }
     }
 
@@ -137,7 +177,9 @@ impl Tombstones {
     /// Replaces any earlier tombstone of the key.
     fn insert(&mut self, key: Key, index: u64) {
         let name = KeyBytes::clone(key.name());
-        if let Some(earlier) = self.by_key.insert(key, index) {
+        let earlier = self.by_key.insert(key, index);
+        self.note_change(&name, earlier);
+        if let Some(earlier) = earlier {
             self.subtract(&name, earlier);
         }
         self.sum.add(hash(&name, index));
@@ -159,6 +201,7 @@ impl Tombstones {
 
     fn prune_oldest(&mut self) {
         if let Some((index, name)) = self.by_index.remove_min() {
+            self.note_change(&name, Some(index));
             self.sum.subtract(hash(&name, index));
             self.bytes -= name.len();
             self.by_key.remove(&Key::new(&name[..]));
@@ -204,6 +247,24 @@ mod tests {
         tombstones.remove(&Key::new(key(2).name()));
         assert_eq!(last_modified(&tombstones, &key(2)), 1, "unused while the key exists");
         check_sum(&tombstones);
+    }
+
+    #[test]
+    fn undoing_restores_what_was_replaced_removed_and_pruned() {
+        let mut tombstones = Tombstones::default();
+        for number in 1..=5 {
+            tombstones.record(key(number), number as u64, ClusterVersion::V6);
+        }
+        let before = tombstones.clone();
+        tombstones.begin_undo();
+        for number in [3, 9, 9] {
+            tombstones.record(key(number), 9, ClusterVersion::V6);
+        }
+        tombstones.remove(&Key::new(key(4).name()));
+        tombstones.trim(before.memory_bytes() / 2);
+        assert!(tombstones.horizon() > 0);
+        tombstones.undo();
+        assert_eq!(tombstones, before);
     }
 
     #[test]
