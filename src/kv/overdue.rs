@@ -9,8 +9,8 @@
 use super::glob;
 use crate::config::limits::{OVERDUE_KEYS_MAX, OVERDUE_WORK_MAX};
 use crate::kv::bytes::{Bytes, Slice};
-use crate::kv::cluster::ClusterVersion;
 use crate::kv::clock::Clock;
+use crate::kv::cluster::ClusterVersion;
 use crate::kv::collections::ExpiringHash;
 use crate::kv::command_flags::Flag;
 use crate::kv::read_context::{QueryContext, ReadClock};

@@ -65,7 +65,9 @@ impl ExpiringHash {
             return None;
         }
         let ranks = self.ranks(clock).into_iter().filter_map(|(all, _)| all.last());
-        ranks.map(|rank| deadline_of(self.deadlines.nth(rank).1)).max_by_key(|at| clock.ms_until(*at))
+        ranks
+            .map(|rank| deadline_of(self.deadlines.nth(rank).1))
+            .max_by_key(|at| clock.ms_until(*at))
     }
 
     /// The number of fields that have expired and are still stored.

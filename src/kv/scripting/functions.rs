@@ -5,6 +5,7 @@
 use super::{Scripting, convert, cost, lua};
 use crate::config::limits::{LIBRARIES_BYTES_MAX, SCRIPT_TEXT_BYTES_MAX};
 use crate::kv::bytes::Bytes;
+use crate::kv::cluster::since;
 use crate::kv::execution::{Exceeded, Execution};
 use crate::kv::library::{FunctionInfo, INVALID_NAME, Library, is_valid_name};
 use crate::kv::reply::{Reply, integer, map, text};
@@ -74,6 +75,14 @@ pub(crate) fn library_name(text: &[u8]) -> Result<Bytes, Vec<u8>> {
 }
 
 impl Scripting<'_> {
+    pub(super) fn library_reset(&self) -> lua::Reset {
+        if self.version >= since::RESTORED_LIBRARIES {
+            lua::Reset::Undo
+        } else {
+            lua::Reset::Reload
+        }
+    }
+
     pub(super) fn run_function_action(
         &mut self,
         execution: &Execution,
@@ -151,7 +160,7 @@ impl Scripting<'_> {
             return refuse("Library '{}' already exists", &name);
         }
         let text = Bytes::from(text);
-        let outcome = lua::load_library(&name, &text, self.conversions, lua::Reset::at(self.version));
+        let outcome = lua::load_library(&name, &text, self.conversions, self.library_reset());
         outcome.messages.iter().for_each(|(level, message)| self.log.push(*level, message));
         execution.charge_work((outcome.steps / cost::STEPS_PER_VISIT) as usize, 0)?;
         match outcome.error {

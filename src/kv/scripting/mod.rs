@@ -148,7 +148,7 @@ impl<'a> Scripting<'a> {
                 };
                 // The interpreter may have to compile the library again.
                 execution.budget().check_memory(lua::compile_bytes(library.text.len(), 0))?;
-                let reset = lua::Reset::at(self.version);
+                let reset = self.library_reset();
                 let program = Program::Function { library: &library, position, reset };
                 self.call(execution, databases, entry, database, call, (program, flags))
             }

@@ -49,7 +49,6 @@ use std::cell::Cell;
 
 use crate::config::limits::COMPILED_BYTES_MAX;
 use crate::kv::bytes::Bytes;
-use crate::kv::cluster::{ClusterVersion, since};
 use crate::kv::library::Library;
 pub(crate) use conversions::Conversions;
 pub(crate) use host::{Host, Limit, Remainder, Resp, RespValue};
@@ -109,12 +108,6 @@ pub(crate) enum Reset {
     Undo,
 }
 
-impl Reset {
-    pub(crate) fn at(version: ClusterVersion) -> Reset {
-        if version >= since::RESTORED_LIBRARIES { Reset::Undo } else { Reset::Reload }
-    }
-}
-
 /// One call of a script or a function.
 pub(crate) struct Invocation<'a> {
     pub(crate) program: Program<'a>,
@@ -155,7 +148,12 @@ pub(crate) fn check(digest: &Digest, text: &[u8], conversions: Conversions) -> R
 }
 
 /// Compiles a function library, and runs its top level.
-pub(crate) fn load_library(name: &Bytes, text: &Bytes, conversions: Conversions, reset: Reset) -> LoadOutcome {
+pub(crate) fn load_library(
+    name: &Bytes,
+    text: &Bytes,
+    conversions: Conversions,
+    reset: Reset,
+) -> LoadOutcome {
     let attempt = |mut interpreter: Interpreter, is_new| {
         let outcome = interpreter.load_library(name, text, reset, is_new);
         INTERPRETER.set(interpreter.into_reusable());

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use super::bytecode::{BX_MAX, Constant, FIRST_CONSTANT, Instruction, Prototype, op};
 use super::guard::Guard;
 use super::source::OPERAND_MARKER;
-use crate::kv::scripting::lua::{Conversions, Reset};
 use crate::kv::scripting::lua::meter::{LINE_OF_TAIL_CALL, Switch};
+use crate::kv::scripting::lua::{Conversions, Reset};
 
 /// Lua's limit on the registers of a function.
 const REGISTERS_MAX: u32 = 250;

@@ -14,8 +14,8 @@ mod source;
 use mlua::chunk::ChunkMode;
 use mlua::{Error, Function, Lua, Table};
 
-use super::{Conversions, Reset};
 use super::meter::{self, Constants};
+use super::{Conversions, Reset};
 use bytecode::Prototype;
 pub(super) use guard::Guard;
 pub(super) use source::{OPERAND_MARKER, compile_bytes, compile_steps};

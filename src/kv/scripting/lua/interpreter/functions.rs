@@ -16,7 +16,9 @@ use crate::kv::bytes::Bytes;
 use crate::kv::library::{FunctionInfo, Library};
 use crate::kv::scripting::lua::meter::{self, Halt, Heap, LibraryState, Phase};
 use crate::kv::scripting::lua::registration::Loader;
-use crate::kv::scripting::lua::{Host, Invocation, Limit, Resp, RespValue, Reset, compiler, errors, guards, math};
+use crate::kv::scripting::lua::{
+    Host, Invocation, Limit, Reset, Resp, RespValue, compiler, errors, guards, math,
+};
 
 /// What loading a library has led to.
 #[derive(Default)]
@@ -137,7 +139,12 @@ impl Interpreter {
     }
 
     /// Removes a library from the cache, or compiles it. The error is the reply.
-    fn take_library(&mut self, name: &Bytes, text: &Bytes, reset: Reset) -> Result<CompiledLibrary, Vec<u8>> {
+    fn take_library(
+        &mut self,
+        name: &Bytes,
+        text: &Bytes,
+        reset: Reset,
+    ) -> Result<CompiledLibrary, Vec<u8>> {
         let lua = &self.lua;
         lua.expire_registry_values();
         if let Some(library) = self.libraries.remove(name) {
@@ -160,7 +167,8 @@ impl Interpreter {
         let code = &text[memchr::memchr(b'\n', text).unwrap_or(0)..];
         let refusal = |error: String| format!("ERR Error compiling function: {error}").into_bytes();
         let (chunk, profile) =
-            compiler::compile_library(lua, code, &self.globals.environment, reset).map_err(refusal)?;
+            compiler::compile_library(lua, code, &self.globals.environment, reset)
+                .map_err(refusal)?;
         let chunk = lua.create_registry_value(chunk).map_err(|it| refusal(it.to_string()))?;
         let costs = Costs::of(code, profile);
         Ok(CompiledLibrary { text: text.clone(), reset, chunk, costs, instance: None })
@@ -180,7 +188,8 @@ impl Interpreter {
         };
         let cached = self.libraries.get(&library.name);
         if !cached.is_some_and(|it| it.instance.is_some() && it.reset == reset && is_same(&it.text))
-            && let Some(error) = self.load_library(&library.name, &library.text, reset, is_new)?.error
+            && let Some(error) =
+                self.load_library(&library.name, &library.text, reset, is_new)?.error
         {
             return Ok(RespValue::Error(error));
         }

@@ -12,8 +12,8 @@ use super::meter::{self, Halt, Heap, Meter};
 use super::registration::Loader;
 use super::{Conversions, Digest, Host, Invocation, Limit, Program, RespValue, errors, math};
 use crate::kv::bytes::Bytes;
-use functions::{Callee, CompiledLibrary};
 pub(crate) use functions::LoadOutcome;
+use functions::{Callee, CompiledLibrary};
 
 /// Between scripts, garbage is collected when it exceeds the live memory by `GARBAGE_BYTES`. The
 /// cache's size does not count the garbage, so that also has a maximum.

@@ -15,7 +15,9 @@ use std::rc::Rc;
 use mlua::{Function, Lua, Result, Table, Value};
 
 use super::tables::{Record, address, count_empty_slots};
-use super::{Constants, FEW_SLOTS, Meter, Switch, allocate, charge, count_constants, keep, meter, shared};
+use super::{
+    Constants, FEW_SLOTS, Meter, Switch, allocate, charge, count_constants, keep, meter, shared,
+};
 use crate::kv::scripting::lua::Reset;
 
 /// The cost of telling a call's meter about one large table of its library.
@@ -171,7 +173,10 @@ impl Meter {
 
 /// Ends the phase of loading. Also returns the values that must live as long as the state is used,
 /// so that no other table gets one of their addresses.
-pub(in crate::kv::scripting::lua) fn end_loading(lua: &Lua, reset: Reset) -> Result<(LibraryState, Table)> {
+pub(in crate::kv::scripting::lua) fn end_loading(
+    lua: &Lua,
+    reset: Reset,
+) -> Result<(LibraryState, Table)> {
     let (kept, copy) = (shared(lua).kept.clone(), lua.create_table()?);
     let meter = &mut *meter(lua);
     let Phase::Loading(mut state) = std::mem::replace(&mut meter.phase, Phase::Calling(None))
