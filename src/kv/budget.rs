@@ -62,11 +62,13 @@ pub(crate) struct StateLimits {
 /// The budget that one server can afford.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MemberBudget {
-    /// The incarnation that has reported it, or 0 if the leader has assumed it.
+    /// The incarnation of the server that reported this budget. It is 0 if the server had not
+    /// reported a budget and the leader assumed one.
     pub(crate) incarnation: u64,
     pub(crate) budget: EntryBudget,
-    /// `None` until the server has reported them at cluster version 8. The encoding of version 7
-    /// has no place for them, so they are written beside it, as in [`MemberLimits`].
+    /// The server's limits on the state; `None` until it has reported them, which needs cluster
+    /// version 8. Version 7 encodes this struct without the limits, so they are serialized
+    /// separately, as in [`MemberLimits`].
     #[serde(skip)]
     pub(crate) limits: Option<StateLimits>,
 }

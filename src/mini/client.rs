@@ -103,8 +103,8 @@ fn write<M: StateMachine>(node: &Node<M>, command: &M::Write) -> Reply {
 
 /// Asks the core to confirm that this server still leads, and waits until the applier has answered.
 ///
-/// Looking at the state machine right away would be wrong. This server may have been deposed
-/// without knowing it, and the new leader may already have acknowledged other writes (§8).
+/// Reading the state machine right away would be wrong. This server may have been deposed without
+/// knowing it, and the new leader may already have acknowledged other writes (§8).
 fn read<M: StateMachine>(node: &Node<M>, query: M::Read) -> Reply {
     let (client, reply) = bounded(1);
     let requested = node.update(|state| {

@@ -9,8 +9,9 @@
 //! that is followed by another one had been synced, so the disk has damaged it. Removing it could
 //! lose acknowledged writes, and recovery refuses to start instead.
 //!
-//! One kind of damage cannot be told from a torn write, and is treated as one: damage that begins
-//! in the last record, or that destroys every header from some record to the end of the file.
+//! One kind of damage cannot be distinguished from a torn write, and is treated the same way:
+//! damage that begins in the last record, or that destroys every header from some record to the end
+//! of the file.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};

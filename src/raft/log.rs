@@ -27,7 +27,7 @@ pub struct Log {
     entries: VecDeque<Entry>,
     /// For each entry, the total size of all entries up to and including it.
     bytes_through: VecDeque<u64>,
-    /// The same total at the base.
+    /// The total size of all entries up to and including the base.
     bytes_through_base: u64,
     /// Each membership with the index at which it takes effect. The first is the one at the base.
     memberships: VecDeque<(Index, Membership)>,

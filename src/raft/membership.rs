@@ -23,9 +23,9 @@
 //!   in `tests/raft/scripts/membership/` runs this schedule.
 //! - **A leader never removes itself.** It transfers leadership first, so every leader is a voter.
 //!
-//! The core does not notify a removed server; `server/ext/exclusion.rs` does. It times out and
-//! requests pre-votes, but servers that have a live leader reject them, so it causes no disruption
-//! (S81).
+//! The core does not notify a removed server; `server/ext/exclusion.rs` does. The removed server
+//! times out and requests pre-votes, but servers that have a live leader reject them, so it causes
+//! no disruption (S81).
 
 use super::event::Event;
 use super::progress::Progress;
@@ -37,7 +37,8 @@ use super::{Raft, Refused, Role};
 /// A non-voting server that is catching up (diss. §4.2.1).
 ///
 /// It catches up in rounds. A round ends when the learner has all entries that existed at its
-/// start. If that took no longer than an election timeout, few are missing and it becomes a voter.
+/// start. If that took no longer than an election timeout, the learner lacks only a few entries,
+/// and becomes a voter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Learner {
     pub(super) server: ServerId,

@@ -135,7 +135,9 @@ pub struct Raft {
     /// The highest match index sent to this term's leader. A reconnect resets it to force a resend.
     acked_index: Index,
     pending_replies: BTreeMap<ServerId, PendingReplies>,
-    /// From the first options, because later ones may space the snapshots far apart.
+    /// A follower's limit on the bytes of unapplied entries (`ext::backpressure`). It is computed
+    /// once, at the start, because later options may space the snapshots far apart, which would
+    /// raise this limit.
     apply_lag_bytes_max: u64,
 
     // Snapshots (§7) and reads (§8).
@@ -336,7 +338,8 @@ impl Raft {
             Role::PreCandidate(_) => messages.extend(self.take_pre_vote_request(to)),
             Role::Candidate(_) => messages.extend(self.take_vote_request(to)),
             Role::Leader(_) => {
-                // This notice accompanies a heartbeat, so it is taken while that is still due.
+                // This notice accompanies a heartbeat, so it must be taken while the heartbeat is
+                // still due.
                 messages.extend(self.take_fully_replicated(to).map(Message::FullyReplicated));
                 messages.extend(self.take_append_entries(to).map(Message::AppendEntries));
                 // ext::transfer

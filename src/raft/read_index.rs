@@ -176,13 +176,14 @@ impl Raft {
     }
 
     /// Takes the outcome of a read that another server requested. It does not wait for this
-    /// server's state machine, because it is the requester's that must reach the read index.
+    /// server's state machine, because only the requester's state machine must reach the read
+    /// index.
     pub fn take_remote_read(&mut self) -> Option<ReadOutcome> {
         self.remote_reads.pop_front()
     }
 
-    /// Whether the oldest local read can be passed to the state machine, which requires that the
-    /// entries up to its read index have been. Later reads wait behind it.
+    /// Whether the oldest local read can be passed to the state machine. The entries up to its read
+    /// index must be passed first. Later reads wait behind the oldest read.
     ///
     /// A read that overtook those entries could miss a write that another server has already
     /// applied and reported to its client.

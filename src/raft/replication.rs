@@ -228,9 +228,10 @@ impl Raft {
 
     /// [L3] Lowers `next_index` after a failed consistency check, a whole term at a time (§5.3).
     ///
-    /// Stale rejections are ignored. One at or below `match_index` predates the reply that reported
-    /// the match. One at or above `next_index` predates the last back-up, and its hint could move
-    /// `next_index` forward, past entries that the follower does not have.
+    /// Stale rejections are ignored. A rejection at or below `match_index` predates the reply that
+    /// reported the match. A rejection at or above `next_index` predates the last decrease of
+    /// `next_index`, and its hint could move `next_index` forward, past entries that the follower
+    /// does not have.
     ///
     /// Suppose the leader's entries have the terms 1 1 3 3 3, and the follower's have 1 1 2 2. With
     /// `next_index` at 6, the follower rejects `prev` 5@T3, and its hint is 4@T2. The leader's

@@ -29,8 +29,8 @@ pub struct Term(pub u64);
 #[serde(transparent)]
 pub struct Index(pub u64);
 
-/// The highest term or index accepted from a peer. One per nanosecond takes over a century to reach
-/// it.
+/// The highest term or index accepted from a peer. A counter that grew by one every nanosecond
+/// would take over a century to reach it.
 pub const NUMBER_MAX: u64 = 1 << 62;
 
 impl Term {

@@ -77,7 +77,7 @@ pub struct History {
     pub reads_done: u32,
 }
 
-/// The checks count for themselves, because the core's `quorum` is under test.
+/// The checks count majorities themselves, because the core's `quorum` is under test.
 pub fn is_majority(members: &Membership, holds: impl Fn(ServerId) -> bool) -> bool {
     2 * members.servers().filter(|&id| holds(id)).count() > members.servers().count()
 }

@@ -97,7 +97,8 @@ fn check_receipt(server: &mut Server, input: &Input, packet: &Packet) -> Check {
             blame "become_follower enter_term", "{id} takes its old vote along into {term}");
         ensure!(!old.is_leader() || new.has_new_timeout(), WAITS, blame "become_follower",
             "{id} stops leading, but does not restart its election timer");
-        // This message may have verified entries again, so a copy gets a message that cannot.
+        // The same message may have reset `verified_index` and then raised it again. To check the
+        // reset alone, a clone of the server gets a higher term in a message that verifies nothing.
         if server.raft.verified_index() > Index::ZERO {
             let mut copy = server.raft.clone();
             let refusal = RequestVoteReply { term: term.next(), granted: false };
@@ -136,7 +137,8 @@ fn check_receipt(server: &mut Server, input: &Input, packet: &Packet) -> Check {
     Ok(())
 }
 
-/// A server in Figure 2 replies at once, so the figure has no such state to reset.
+/// Checks that a new term has reset `verified_index`. Figure 2 has no such rule, because its
+/// servers reply at once and need no such state.
 fn check_reset(raft: &Raft, function: &str) -> Check {
     ensure!(raft.verified_index() == Index::ZERO, RESETS, blame format!("{function} enter_term"),
         "{} keeps its `verified_index` in a new term; `enter_term` resets it", raft.id());

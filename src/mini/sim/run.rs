@@ -19,8 +19,8 @@ use crate::properties::{ASSERTION, Check, LIVENESS, Violation};
 use crate::replay::Frame;
 use crate::schedule::{self, FAULTY_STEPS};
 
-/// The core's assertions fire after the mistake, so these words of their messages say more about
-/// the cause than the call stack does.
+/// Maps a phrase in an assertion's message to the functions that are likely at fault. The core's
+/// assertions fire after the mistake, so the call stack rarely shows the cause.
 const ASSERTIONS: [(&str, &str); 15] = [
     ("a vote given in", "check_candidate become_candidate"),
     ("a leader voted for itself", "become_candidate"),
@@ -183,7 +183,7 @@ impl Outcome {
     /// What to report: the consequence of the mistake, if the run shows one.
     pub fn violation(&self) -> Option<&Violation> {
         let mistake = self.mistake.as_ref().map(|(violation, _)| violation);
-        // A broken rule says more than a cluster that stands still, and says it sooner.
+        // A broken rule explains more than a lack of progress does, and occurs earlier in the run.
         self.ending.as_ref().filter(|it| it.property != LIVENESS || mistake.is_none()).or(mistake)
     }
 

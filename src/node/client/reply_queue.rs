@@ -133,12 +133,14 @@ pub enum Purpose {
     LastIndex,
     /// A change of subscriptions, which the publisher confirms.
     Subscription,
-    /// The read index after which the subscription in the next slot begins.
+    /// An internal request for a read index, queued just before a new subscription. The
+    /// subscription gets the messages that follow that index in the log.
     SubscriptionStart,
     /// PUBSUB, whose counts depend on the role of this server in Cluster mode.
     SubscriberCounts,
     Wait,
-    /// The read that confirms the connection's rights.
+    /// An internal linearizable read, queued before a write if the connection's rights are in
+    /// doubt.
     ConfirmingRead,
 }
 

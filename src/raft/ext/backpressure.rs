@@ -34,12 +34,12 @@ impl Raft {
         Ok(())
     }
 
-    /// Holds a follower's acknowledgement at its previous value while more is waiting to be applied
-    /// than two snapshot intervals hold. The leader's window then fills, and it stops sending.
+    /// Holds a follower's acknowledgement at its previous value while its unapplied entries exceed
+    /// the size of two snapshot intervals. The leader's window then fills, and it stops sending.
     ///
     /// Otherwise two fast servers could commit faster than a slow third applies, until unapplied
-    /// entries fill its memory. The cost is that it cannot help to commit until it has caught up,
-    /// which it does without any further acknowledgement.
+    /// entries fill its memory. The cost is that the slow server cannot help to commit until it has
+    /// caught up. Catching up needs no further acknowledgement, so this cannot deadlock.
     pub(in crate::raft) fn throttle_ack(&self, match_index: Index) -> Index {
         let lag_bytes = self.log.bytes_between(self.last_applied, self.commit_index);
         if lag_bytes > self.apply_lag_bytes_max.max(self.options.backlog_bytes_max as u64) {

@@ -47,8 +47,8 @@ impl Raft {
         }
     }
 
-    /// Forgets that these peers have ever connected, unless they still are. Otherwise every server
-    /// that was replaced would stay among the `peers`.
+    /// Forgets that these peers have ever connected, unless they are still connected. Otherwise
+    /// every server that was replaced would stay among the `peers`.
     pub(crate) fn forget_peers(&mut self, is_gone: impl Fn(ServerId) -> bool) {
         self.connections.retain(|peer, open| open.is_some() || !is_gone(*peer));
     }

@@ -142,8 +142,9 @@ impl Raft {
     }
 
     /// Reports that a follower has no space for the entries that it lacks. It is sent the newest
-    /// snapshot if that is smaller than those entries. Otherwise a new snapshot is requested if, at
-    /// about `store_bytes`, it would be much smaller.
+    /// snapshot if that is smaller than those entries. Otherwise the leader requests a new
+    /// snapshot, if its estimated size, `store_bytes`, is less than half the size of the missing
+    /// entries.
     ///
     /// Suppose a follower's disk fills up and clients then delete everything. The deletions queue
     /// behind entries that it cannot write, so it would stay full, and the failure of one more
@@ -151,10 +152,12 @@ impl Raft {
     pub fn follower_out_of_space(&mut self, follower: ServerId, store_bytes: u64) {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&follower) else { return };
-        // A transfer that has not started may never do so: the follower ignores a snapshot whose
-        // entries it has committed in memory.
+        // A transfer counts as in progress only once the follower has stored a chunk. The follower
+        // may never store any, because it ignores a snapshot whose entries it has already committed
+        // in memory.
         let is_receiving = matches!(progress.mode, Mode::Snapshot(it) if it.stored_bytes > 0);
-        // A snapshot covers only applied entries. If all of those were sent, it adds nothing.
+        // A snapshot covers only applied entries. If the follower has already been sent all of
+        // those entries, a snapshot would give it nothing new.
         if is_receiving || progress.next_index > self.last_applied {
             return;
         }

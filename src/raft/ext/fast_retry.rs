@@ -46,7 +46,8 @@ impl ElectionTimer {
 
 impl Raft {
     /// Without fast retries, every election waits for a full timeout, as in the paper. That suits
-    /// slow motion, where a message takes more than a tick and most of them would split the vote.
+    /// slow motion, where a message takes more than a tick, so most fast retries would split the
+    /// vote.
     pub(crate) fn allow_fast_retries(&mut self, is_allowed: bool) {
         self.timer.allows_fast_retries = is_allowed;
     }
@@ -55,7 +56,7 @@ impl Raft {
         self.timer.fast_retry(&mut self.rng);
     }
 
-    /// Retries soon if the servers that have not rejected this candidate are no majority.
+    /// Retries soon if so many servers have rejected this candidate that it can no longer win.
     pub(in crate::raft) fn fast_retry_if_election_lost(&mut self) {
         let Role::Candidate(candidate) = &self.role else { return };
         if !self.log.membership().has_majority(|server| !candidate.rejected.contains(&server)) {

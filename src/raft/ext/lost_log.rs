@@ -10,8 +10,8 @@ use crate::raft::event::Event;
 use crate::raft::types::{Index, ServerId};
 
 impl Raft {
-    /// Resets `match_index` if the follower rejects a probe at that very index. Should the
-    /// rejection be a stale one after all, some entries are merely sent twice.
+    /// Resets `match_index` if the follower rejects a probe at that very index. If the rejection
+    /// was only delayed, the cost is that some entries are sent twice.
     pub(in crate::raft) fn detect_lost_entries(&mut self, follower: ServerId, rejected: Index) {
         let Some(progress) = self.progress_mut(follower) else { return };
         let answers_probe = progress.is_probing() && rejected.next() == progress.next_index;

@@ -21,7 +21,7 @@ impl Raft {
     fn ticks_until_leader_work(&self, leader: &Leader) -> u32 {
         let until_heartbeat =
             self.heartbeat_interval_ticks().saturating_sub(leader.heartbeat_elapsed_ticks);
-        // A counter that is at most this now is still within its timeout at the next heartbeat.
+        // A timer that has run for at most `slack_ticks` cannot expire before the next heartbeat.
         let slack_ticks = self.options.election_max_ticks.saturating_sub(until_heartbeat);
         let is_steady = leader.reads.is_empty()
             && self.heard_from_majority_within(slack_ticks)

@@ -1,7 +1,7 @@
 //! Postponed candidacy: the caller can keep a server from campaigning for a while.
 //!
 //! The server still votes. This is all that lease reads (`server/ext/read_lease.rs`) need from the
-//! core, which has no clock that runs on while its process is paused.
+//! core, which cannot time a lease itself: its ticks stop while the process is paused.
 
 use super::fast_retry::FAST_RETRY_TICKS_MAX;
 use crate::raft::Raft;

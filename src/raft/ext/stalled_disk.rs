@@ -14,8 +14,8 @@ use crate::raft::event::StepDownReason;
 use crate::raft::types::Index;
 
 /// For how many election timeouts a leader's disk may lag behind a majority before it steps down.
-/// One would be too few: when all disks are slow, a leader can fall one more fsync behind, for
-/// example while it starts a new segment file.
+/// One timeout would be too short: when all disks are slow, a leader can fall one more fsync
+/// behind, for example while it starts a new segment file.
 pub const DISK_STALL_TIMEOUTS: u32 = 2;
 
 impl Raft {

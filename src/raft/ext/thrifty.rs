@@ -51,8 +51,8 @@ impl Raft {
         }
     }
 
-    /// Whether the caller may leave new entries for this follower until the next input. One is sure
-    /// to come soon: the end of the leader's own write, or the follower's acknowledgement.
+    /// Whether the caller may delay new entries for this follower until the next input. An input is
+    /// sure to come soon: the end of the leader's own write, or the follower's acknowledgement.
     pub(crate) fn can_batch_entries(&self, follower: ServerId) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         self.is_writing()

@@ -69,7 +69,8 @@ impl Raft {
         self.snapshots.kept_after = index;
     }
 
-    /// `compact_to`, except for what the caller still needs. As for a follower, that is bounded.
+    /// How far the log may be compacted: to `compact_to`, or less far if `keep_log_after` has asked
+    /// to keep entries. `catch_up_bytes_max` bounds those entries, as it does for a follower.
     fn compaction_limit(&self) -> Index {
         let Snapshots { compact_to, kept_after, .. } = self.snapshots;
         let Some(kept_after) = kept_after.filter(|it| *it < compact_to) else { return compact_to };

@@ -22,7 +22,8 @@ impl Raft {
         if snapshots.is_being_written() || snapshots.backoff_ticks > 0 || new_entries == 0 {
             return false;
         }
-        // Age alone is no reason without a new command, because an idle leader appends no-ops.
+        // Age makes a snapshot due only if a command has been applied since the last snapshot. New
+        // entries are not enough, because an idle leader appends no-ops.
         let is_due = snapshots.is_requested
             || new_entries >= snapshots.stagger.scale(options.log_entries_max)
             || self.bytes_after_snapshot() >= snapshots.stagger.scale(options.log_bytes_max)

@@ -8,7 +8,8 @@
 //! follower that guessed could later lead a cluster with one server down and another in need of
 //! dropped entries. Nothing would commit until it had written and sent a new snapshot.
 //!
-//! No commit waits for a read replica, so a silent one does not count. It gets a snapshot later.
+//! No commit waits for a read replica, so a silent replica does not delay compaction. It gets a
+//! snapshot later.
 
 use super::Snapshots;
 use crate::raft::message::FullyReplicated;
@@ -48,7 +49,8 @@ impl Raft {
         self.snapshots.compact_to = self.snapshots.compact_to.max(target);
     }
 
-    /// Whether `plan_early_compaction` would reach the first entry. This avoids its binary search.
+    /// Whether early compaction could drop at least the first entry in memory. This is cheaper than
+    /// calling `plan_early_compaction`, which does a binary search.
     pub(super) fn can_compact_early(&self) -> bool {
         let done = self.last_applied.min(self.durable.index());
         let first = self.log.base().index.next();
@@ -76,13 +78,15 @@ impl Raft {
     fn fully_replicated_index(&self) -> Index {
         let known = self.snapshots.fully_replicated;
         let Role::Leader(leader) = &self.role else { return known };
-        // The leader must know every member before it can say that all members have an entry. It
-        // does not while a membership change is uncommitted, because a removal can still be undone.
-        // Nor does it before its no-op commits, because a new leader may be unaware of a member.
+        // The leader must know every member before it can say that all members have an entry. The
+        // members are uncertain while a membership change is uncommitted, because a removal can
+        // still be undone. They are also uncertain until the leader's no-op commits, because a new
+        // leader may be unaware of a member.
         if self.log.membership_index().max(leader.noop_index) > self.commit_index {
             return known;
         }
-        // The leader's own disk counts too: after a crash it would need whatever is missing there.
+        // The entry must be on the leader's disk too. Otherwise the leader could lose the entry in
+        // a crash, and then need it from servers that have already dropped it.
         let on_leader = self.durable.index().min(self.commit_index);
         // A majority is not enough. No snapshot may cover these entries yet, so the leader would
         // have nothing to send to a follower that lacks them.

@@ -147,8 +147,8 @@ impl Raft {
     /// Reports that the snapshot is durable and a state has been built from it. `membership` is the
     /// one recorded in the snapshot.
     ///
-    /// Returns whether an `Apply::Restore` will follow. It does not if the server has applied that
-    /// much in the meantime.
+    /// Returns whether an `Apply::Restore` will follow. No restore is needed if the server has
+    /// meanwhile applied all entries that the snapshot covers.
     pub fn snapshot_installed(
         &mut self,
         transfer: SnapshotTransferId,
@@ -219,7 +219,8 @@ impl Snapshots {
         // A leader only moves on to newer snapshots, so a chunk of an older one was delayed.
         let is_stale =
             self.incoming.as_ref().is_some_and(|it| snapshot.last.index < it.snapshot.last.index);
-        // Without the backoff, a full disk would draw a whole window of chunks per heartbeat.
+        // Without the backoff, the leader would resend a whole window of chunks to a full disk
+        // after every heartbeat.
         if is_stale || self.receive_backoff_ticks > 0 {
             return false;
         }

@@ -60,8 +60,8 @@ impl SnapshotTransfer {
     }
 
     /// Records the follower's progress. After a gap, or if the follower has started over, sending
-    /// resumes from there. Any other step back is a delayed reply. Resending for it would cause
-    /// more replies than there were, each of which can be delayed too.
+    /// resumes from there. Any other reply with a lower offset is a delayed reply, and is ignored.
+    /// Resending chunks in response would multiply the replies, which can be delayed in turn.
     pub fn stored(&mut self, stored_bytes: u64, gap: bool) {
         let stored_bytes = stored_bytes.min(self.total_bytes);
         if !gap && (1..self.stored_bytes).contains(&stored_bytes) {
@@ -146,7 +146,8 @@ impl Raft {
         let Some(progress) = self.progress_mut(follower) else { return };
         progress.heard_ago_ticks = 0;
         let Mode::Snapshot(transfer) = &mut progress.mode else { return };
-        // Its offset is in another file. Resuming from there would skip chunks of this snapshot.
+        // A reply about another snapshot has an offset in another file. Resuming from that offset
+        // would skip chunks of this snapshot.
         if transfer.snapshot.last.index != reply.last_index {
             return;
         }
@@ -161,8 +162,9 @@ impl Raft {
         }
     }
 
-    /// Switches transfers to silent followers over to the newest snapshot. Such a follower may be
-    /// down for good, so neither an older snapshot nor the log after it is kept for it.
+    /// Restarts a transfer with the newest snapshot if its follower has not replied for an election
+    /// timeout. That follower may never return, so the leader must not keep an older snapshot, or
+    /// the entries after that snapshot, on its behalf.
     pub(super) fn restart_silent_transfers(&mut self) {
         let Role::Leader(leader) = &mut self.role else { return };
         for progress in leader.progress.values_mut() {

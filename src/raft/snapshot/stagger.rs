@@ -1,9 +1,10 @@
 //! Staggering snapshots across the cluster. Not in the paper.
 //!
 //! All servers have the same log and the same thresholds, so they would all take a snapshot at the
-//! same moment, and every write would wait for a busy disk. Whenever they may be aligned, each
-//! therefore scales its thresholds once: of three servers, the first goes the full interval, the
-//! second a third of it, and the third two thirds. After that all use the full interval.
+//! same moment, and every write would wait for a busy disk. Whenever their schedules may be
+//! aligned, each server therefore scales its thresholds once: of three servers, the first waits for
+//! the full interval, the second for a third of it, and the third for two thirds. After that all
+//! use the full interval.
 //!
 //! Servers may be aligned when they start without a snapshot or with nothing after it (as from a
 //! backup), and after a requested snapshot, which was probably requested on all of them. A follower
@@ -23,7 +24,7 @@ pub(super) struct Stagger {
 impl Stagger {
     pub(super) const FULL: Stagger = Stagger { numerator: 1, denominator: 1 };
 
-    /// The fraction for `id` when `first`, by default the lowest id, goes the full interval.
+    /// The fraction for `id` when `first`, by default the lowest id, waits for the full interval.
     pub(super) fn new(first: Option<ServerId>, id: ServerId, membership: &Membership) -> Stagger {
         let position = |server| membership.servers().take_while(|other| *other < server).count();
         let count = membership.servers().count().max(1);

@@ -23,7 +23,8 @@ const GARBAGE_DIVISOR: usize = 8;
 /// A table that grows from `n` to `2n` bytes next allocates `4n` before it frees the `2n`.
 const JUMPS_OF_HEADROOM: usize = 4;
 
-/// A jump that only a new interpreter may see, because its stack and string table start small.
+/// An allowance for the first doublings of a new interpreter's stack and string table, which start
+/// small. A reused interpreter may not show those jumps in memory, so its estimate adds this.
 const FIRST_JUMP_BYTES: usize = 32 << 10;
 
 /// The memory of one run.
