@@ -138,8 +138,11 @@ pub(super) fn core_mutant(name: &str) -> Result<Rule, Failure> {
 }
 
 fn print_answer(rule: Rule) -> Result<i32, Failure> {
-    let (lesson, diff) = (rule.lesson(), rule.diff());
-    let (name, rule, source) = (lesson.name, lesson.rule, lesson.source);
+    let lesson = rule.lesson();
+    let diff = rule.diff();
+    let name = lesson.name;
+    let rule = lesson.rule;
+    let source = lesson.source;
     super::print(&[format!("{name}\nrule  {rule}\nwhy   {source}\n{}", diff.trim_end())])
 }
 

@@ -84,7 +84,8 @@ pub fn check_has_data(path: &Path) -> Result<(), Failure> {
     nearby.extend(Some(parent(path).to_owned()).filter(|it| Catalog::is_backup_directory(it)));
     nearby.retain(|it| Catalog::is_backup_directory(it) || directory::read_identity(it).is_ok());
     let hint = nearby.first().map(|it| format!(" Did you mean {}?", crate::config::shell_word(it)));
-    let (path, hint) = (path.display(), hint.unwrap_or_default());
+    let path = path.display();
+    let hint = hint.unwrap_or_default();
     let text = format!(
         "found no backups: {path} {found}. Is the path right, is the volume mounted?{hint}"
     );

@@ -32,7 +32,8 @@ fn place_of(name: &str, members: &[Member]) -> Result<u32, String> {
             [] => {}
             [member] => return Ok(member.id),
             [first, second, ..] => {
-                let (first, second) = (first.id, second.id);
+                let first = first.id;
+                let second = second.id;
                 return Err(format!("servers {first} and {second} are both on host {name:?}"));
             }
         }

@@ -247,7 +247,9 @@ mod enabled {
         let (done, measured) = mpsc::channel();
         thread::scope(|scope| -> Result<(), Failure> {
             for _ in 0..MEASURE_THREADS {
-                let (done, next, rules) = (done.clone(), &next, &rules);
+                let done = done.clone();
+                let next = &next;
+                let rules = &rules;
                 scope.spawn(move || {
                     while let Some(&rule) = rules.get(next.fetch_add(1, Ordering::Relaxed)) {
                         // The receiver is gone if stdout was closed.

@@ -83,7 +83,8 @@ impl ScratchArguments {
         let program = &Program::prepare(directory, self.run.as_deref())?;
         let mut stages = Stage::value_variants().to_vec();
         stages.retain(|&it| self.stage.map_or(self.all || it <= Stage::Reads, |only| it == only));
-        let (is_thorough, is_json) = (self.thorough, self.json);
+        let is_thorough = self.thorough;
+        let is_json = self.json;
         let grading = Grading { program, stages, seed, seed_count, is_thorough, is_json, command };
         Ok(if scratch::grade(&grading, &mut Stdout::default())? { OK } else { FAILED })
     }

@@ -178,7 +178,8 @@ fn print_one<R: DiskReader>(
         }
         Err(error @ StateFileError::File(SnapshotError::Io { .. })) => Err(failure(error)),
         Err(error) => {
-            let (file, damaged) = (file.to_owned(), error.to_string());
+            let file = file.to_owned();
+            let damaged = error.to_string();
             match json {
                 true => write_json(&Damaged { file, damaged }, output)?,
                 false => writeln!(output, "{damaged}")?,
@@ -197,7 +198,8 @@ fn verify_file(spool: &Spool) -> Result<Summary, StateFileError> {
 }
 
 fn read_users_and_roster(mut reader: Reader<impl DiskReader>) -> (Option<usize>, Vec<Record>) {
-    let (mut count, mut roster) = (UserCount::default(), None);
+    let mut count = UserCount::default();
+    let mut roster = None;
     while let Ok(Some(item)) = reader.next_item() {
         roster = roster.or_else(|| roster_in(item));
         if !count.item(item) {
@@ -239,7 +241,9 @@ fn print_keys(
     json: bool,
     output: &mut impl Write,
 ) -> Result<(), PrintError> {
-    let (mut number, mut printer, mut printed) = (0, KeyPrinter::new(json), Ok(()));
+    let mut number = 0;
+    let mut printer = KeyPrinter::new(json);
+    let mut printed = Ok(());
     while printed.is_ok()
         && let Ok(Some(item)) = reader.next_item()
     {

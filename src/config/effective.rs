@@ -191,7 +191,8 @@ impl ServerConfig {
     /// The default settings, for a server that has no file.
     pub(crate) fn by_default() -> ServerConfig {
         let text = "cluster.id = 'default'\n[[server]]\nid = 1\nclient = 'a:1'\npeer = 'a:2'";
-        let (file, none) = (ClusterConfig::parse(text, Path::new("")), ConfigOverrides::default());
+        let file = ClusterConfig::parse(text, Path::new(""));
+        let none = ConfigOverrides::default();
         let config = file.and_then(|file| ServerConfig::assemble(&file, 1, &none, &none));
         config.expect("the defaults are valid")
     }

@@ -269,7 +269,8 @@ impl MemoryPlan {
     }
 
     fn follow_log_settings(&mut self, config: &ServerConfig) {
-        let (pool_bytes, storage) = (self.bytes(Pool::Log), &config.storage);
+        let pool_bytes = self.bytes(Pool::Log);
+        let storage = &config.storage;
         // A request that is not large gets no turn of its own, so it must fit beside others.
         let usual_bytes = (USUAL_REQUEST_BYTES_MAX as u64 + MIB).min(pool_bytes / 2);
         let backlog_bytes = match is_set(config, "limits.uncommitted_bytes") {
@@ -342,7 +343,8 @@ impl MemoryPlan {
             names => format!("give it more memory, or lower the settings for these pools: {names}"),
         };
         (self.total_bytes() > self.memory_bytes).then(|| {
-            let (total, memory) = (self.total_bytes().div_ceil(MIB), self.memory_bytes / MIB);
+            let total = self.total_bytes().div_ceil(MIB);
+            let memory = self.memory_bytes / MIB;
             let what = format!(
                 "the limits on memory add up to {total} MiB, but this server has {memory} MiB, so \
                  a heavy load may kill it"
@@ -375,7 +377,8 @@ mod tests {
     fn the_shares_add_up_to_less_than_the_memory_at_every_supported_size() {
         assert!(Pool::all().enumerate().all(|(position, pool)| pool as usize == position));
         let config = server_with("");
-        let (mut memory_bytes, mut store_bytes) = (MEMORY_BYTES_MIN, 0);
+        let mut memory_bytes = MEMORY_BYTES_MIN;
+        let mut store_bytes = 0;
         while memory_bytes < 1 << 44 {
             let plan = MemoryPlan::new(memory_bytes, &config);
             assert!(plan.total_bytes() < memory_bytes, "{plan:?}");
@@ -413,7 +416,8 @@ mod tests {
 
     #[test]
     fn a_large_server_has_the_defaults_of_the_settings() {
-        let (plan, config) = (plan(16 << 10, ""), server_with(""));
+        let plan = plan(16 << 10, "");
+        let config = server_with("");
         assert_eq!(plan.size(Pool::Changes), config.limits.feed_history_bytes);
         assert_eq!(plan.log.backlog_bytes, config.limits.uncommitted_bytes as u64);
         assert_eq!(plan.log.snapshot_bytes, config.storage.snapshot_bytes);

@@ -141,7 +141,9 @@ impl ServerConfig {
         });
         let http =
             moved("http_listen", self.http_listen.as_ref(), old.http.as_ref(), new.http.as_ref());
-        (self.client_listen, self.peer_listen, self.http_listen) = (client, peer, http);
+        self.client_listen = client;
+        self.peer_listen = peer;
+        self.http_listen = http;
     }
 }
 

@@ -76,7 +76,8 @@ mod tests {
         let mut checked = 0;
         for (_, advice) in ADVICE {
             let Some((before, after)) = advice.split_once("` in [") else { continue };
-            let (key, section) = (before.rsplit('`').next(), after.split(']').next());
+            let key = before.rsplit('`').next();
+            let section = after.split(']').next();
             assert!(section.zip(key).is_some_and(|(it, key)| is_setting(it, key)), "{advice}");
             checked += 1;
         }

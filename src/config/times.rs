@@ -19,7 +19,8 @@ const UNITS: [(&str, u128); 5] = [
 /// Parses a sum of numbers with units, such as `250ms`, `1.5s` or `1h 30m`.
 pub(crate) fn parse_duration_ns(text: &str) -> Option<u128> {
     let text: String = text.split_whitespace().collect();
-    let (mut rest, mut total_ns) = (text.as_str(), 0_u128);
+    let mut rest = text.as_str();
+    let mut total_ns = 0_u128;
     while !rest.is_empty() {
         let (number, tail) = rest.split_at(rest.find(char::is_alphabetic)?);
         rest = tail.trim_start_matches(char::is_alphabetic);

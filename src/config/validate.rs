@@ -91,7 +91,8 @@ impl ClusterConfig {
         let one_pair = set.key_bytes.saturating_add(set.value_bytes) as u64;
         let connections = limits::CONNECTIONS_FOR_OPERATORS as u64 + 1;
         let election = self.raft.election_ms[1];
-        let (deadline, unread) = (set.request_deadline_ms, set.unread_reply_bytes as u64);
+        let deadline = set.request_deadline_ms;
+        let unread = set.unread_reply_bytes as u64;
         let minimums = [
             ("connections", set.connections as u64, connections, "some are reserved"),
             ("request_deadline_ms", deadline, election, "an election takes that long"),
@@ -128,7 +129,8 @@ impl ClusterConfig {
     }
 
     fn check_entry_budget(&self) -> Result<(), String> {
-        let (time_ms, bytes) = (self.limits.entry_time_ms, self.limits.entry_memory_bytes);
+        let time_ms = self.limits.entry_time_ms;
+        let bytes = self.limits.entry_memory_bytes;
         let allowed = limits::ENTRY_TIME_MS_MIN.into()..=limits::ENTRY_TIME_MS_CEILING.into();
         within("[limits] entry_time_ms", time_ms.into(), allowed)?;
         if bytes == 0 {

@@ -32,7 +32,8 @@ impl MessageSummary {
             Message::AppendEntries(it) => Self::append(it),
             Message::AppendEntriesReply(it) => Self::acknowledgement(it),
             Message::InstallSnapshot(it) => {
-                let (end, total) = (it.offset_bytes + it.length_bytes, it.total_bytes);
+                let end = it.offset_bytes + it.length_bytes;
+                let total = it.total_bytes;
                 let text = format!("snapshot={} bytes={end} of {total}", it.snapshot);
                 Self::new("InstallSnapshot", text)
             }

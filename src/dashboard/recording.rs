@@ -191,7 +191,8 @@ impl Recorder {
     pub fn links(&mut self, links: Vec<LinkView>) {
         if links != self.links {
             self.step.links = Some(links.clone());
-            (self.links, self.is_visible) = (links, true);
+            self.links = links;
+            self.is_visible = true;
         }
     }
 
@@ -203,13 +204,16 @@ impl Recorder {
 
     /// Sets the explanation that is shown from this step until the next one that has its own.
     pub fn caption(&mut self, text: String) {
-        (self.step.caption, self.is_visible) = (Some(text), true);
+        self.step.caption = Some(text);
+        self.is_visible = true;
     }
 
     /// A message leaves in this step.
     pub fn send(&mut self, from: u32, to: u32, summary: MessageSummary) -> MessageId {
-        let (sent_step, messages) = (self.recording.steps.len(), &mut self.recording.messages);
-        let (ended_step, is_lost) = (None, false);
+        let sent_step = self.recording.steps.len();
+        let messages = &mut self.recording.messages;
+        let ended_step = None;
+        let is_lost = false;
         messages.push(RecordedMessage { from, to, sent_step, ended_step, is_lost, summary });
         self.is_visible = true;
         MessageId(messages.len() - 1)
@@ -225,7 +229,8 @@ impl Recorder {
     pub fn lose(&mut self, id: MessageId) {
         let message = &mut self.recording.messages[id.0];
         message.ended_step = Some(self.recording.steps.len().max(message.sent_step + 1));
-        (message.is_lost, self.is_visible) = (true, true);
+        message.is_lost = true;
+        self.is_visible = true;
     }
 
     /// The number of steps so far, which is also the position of the one that has not ended.
@@ -240,10 +245,12 @@ impl Recorder {
         }
         let mut step = Step { time_us, ..std::mem::take(&mut self.step) };
         for (&id, server) in &self.latest {
-            let (before, entries) = (self.recorded.get(&id), self.new_entries.remove(&id));
+            let before = self.recorded.get(&id);
+            let entries = self.new_entries.remove(&id);
             if before != Some(server) {
                 let state = server.changes_since(before, entries.unwrap_or_default());
-                let (condition, notes) = (server.condition, server.notes.clone());
+                let condition = server.condition;
+                let notes = server.notes.clone();
                 step.servers.push(ServerChange { id, condition, state, notes });
                 self.recorded.insert(id, server.clone());
             }
@@ -288,7 +295,8 @@ impl Server {
             Condition::Crashed => before.and_then(|it| it.state.as_ref()),
             _ => before.and_then(Server::running_state),
         };
-        let (mut fields, before) = (fields_of(&state), before.map(fields_of).unwrap_or_default());
+        let mut fields = fields_of(&state);
+        let before = before.map(fields_of).unwrap_or_default();
         fields.retain(|name, value| before.get(name) != Some(value));
         Some(fields)
     }

@@ -83,7 +83,8 @@ struct Follower {
 impl ServerState {
     /// The state of `raft`, without [`entries`](Self::entries).
     pub fn of(raft: &Raft) -> ServerState {
-        let (status, (elapsed_ticks, timeout_ticks)) = (raft.status(), raft.election_timer_ticks());
+        let status = raft.status();
+        let (elapsed_ticks, timeout_ticks) = raft.election_timer_ticks();
         let EntryId { index, term } = status.snapshot.last;
         ServerState {
             id: status.id.0,
@@ -176,10 +177,13 @@ impl Follower {
 
 /// Terms never decrease along a log, so each takes one binary search.
 fn last_terms(log: &Log) -> Vec<TermRange> {
-    let (mut ranges, mut last, base) = (Vec::new(), log.last_index().0, log.base().index.0);
+    let mut ranges = Vec::new();
+    let mut last = log.last_index().0;
+    let base = log.base().index.0;
     while last > base && ranges.len() < DASHBOARD_TERMS_MAX {
         let Some(term) = log.term_at(Index(last)) else { break };
-        let (mut before, mut first) = (base, last);
+        let mut before = base;
+        let mut first = last;
         while before + 1 < first {
             let middle = before.midpoint(first);
             if log.term_at(Index(middle)) == Some(term) { first = middle } else { before = middle }

@@ -54,7 +54,9 @@ fn a_state_has_the_terms_of_the_log_after_its_snapshot() {
 
 #[test]
 fn only_an_event_that_a_rule_of_the_figures_causes_has_its_tag() {
-    let (term, index, snapshot) = (Term(3), Index(4), snapshot_at(2, 9));
+    let term = Term(3);
+    let index = Index(4);
+    let snapshot = snapshot_at(2, 9);
     let refused = |reason| Event::RefusedVote { term, candidate: N2, reason };
     let installed = |suffix_kept| Event::SnapshotInstalled { snapshot, bytes: 1, suffix_kept };
     let cases = [
@@ -91,7 +93,8 @@ fn only_an_event_that_a_rule_of_the_figures_causes_has_its_tag() {
 
 #[test]
 fn a_step_holds_only_what_has_changed_and_a_timer_is_no_step() {
-    let (mut recorder, mut raft) = (Recorder::default(), follower(SnapshotId::NONE, &[1, 1, 2]));
+    let mut recorder = Recorder::default();
+    let mut raft = follower(SnapshotId::NONE, &[1, 1, 2]);
     show(&mut recorder, &raft);
     raft.tick();
     show(&mut recorder, &raft);

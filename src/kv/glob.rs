@@ -33,7 +33,8 @@ struct Set([u64; 4]);
 impl Pattern {
     /// Compiles a pattern. Every byte string is a valid one.
     pub fn new(pattern: &[u8]) -> Pattern {
-        let (mut items, mut rest) = (Vec::new(), pattern);
+        let mut items = Vec::new();
+        let mut rest = pattern;
         while let [first, after @ ..] = rest {
             let (item, after) = match (first, after) {
                 (b'*', _) => (Item::Star, after),
@@ -53,7 +54,8 @@ impl Pattern {
 
     /// Whether the pattern matches the whole text.
     pub fn matches(&self, text: &[u8]) -> bool {
-        let (mut at_item, mut at_text) = (0, 0);
+        let mut at_item = 0;
+        let mut at_text = 0;
         // Where to backtrack to: the item after the last star, and the next text offset to try.
         let mut last_star: Option<(usize, usize)> = None;
         loop {
@@ -70,7 +72,8 @@ impl Pattern {
                 at_item += 1;
                 at_text += 1;
             } else if let Some((after_star, retry_at)) = last_star {
-                (at_item, at_text) = (after_star, retry_at);
+                at_item = after_star;
+                at_text = retry_at;
                 last_star = Some((after_star, retry_at + 1));
             } else {
                 return false;
@@ -134,13 +137,17 @@ fn class(text: &[u8]) -> (Set, &[u8]) {
 /// Like [`Pattern::matches`], for a pattern that is used once. Returns the result, or `None` if it
 /// takes more than `steps_max` steps, and the steps taken. A step reads one byte of the pattern.
 pub(crate) fn match_within(pattern: &[u8], text: &[u8], steps_max: usize) -> (Option<bool>, usize) {
-    let (mut pattern, mut text, mut steps) = (pattern, text, 0);
+    let mut pattern = pattern;
+    let mut text = text;
+    let mut steps = 0;
     let mut last_star: Option<(&[u8], &[u8])> = None;
     while steps <= steps_max {
         let (is_match, after) = match (pattern, text) {
             ([b'*'], _) | ([], []) => return (Some(true), steps),
             ([b'*', after @ ..], _) => {
-                (last_star, pattern, steps) = (Some((after, text)), after, steps + 1);
+                last_star = Some((after, text));
+                pattern = after;
+                steps = steps + 1;
                 continue;
             }
             (_, []) => return (Some(false), steps),

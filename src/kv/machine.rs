@@ -114,7 +114,8 @@ impl StateMachine {
     #[inline]
     fn finish_entry(&mut self, events: &mut Vec<Event>) {
         if self.databases.leases.waiters() > 0 {
-            let (index, version) = (self.visible_index(), self.cluster.version());
+            let index = self.visible_index();
+            let version = self.cluster.version();
             self.databases.hand_over_locks(index, version, events);
         }
     }
@@ -419,7 +420,8 @@ impl StateMachine {
     /// version 1234 with `SET … IFVER 1234`, and its `FEED … FROM 1234` would miss changes.
     pub fn reset_for_new_cluster(&mut self, index: u64) {
         assert!(index > self.applied_index, "a restored cluster reuses no index");
-        let (version, events) = (self.cluster.version(), &mut Vec::new());
+        let version = self.cluster.version();
+        let events = &mut Vec::new();
         let mut entry = EntryContext::new(self.visible_index(), version, events);
         self.databases.return_all_pops(&mut entry);
         self.databases.leases.reset_for_new_cluster(entry.index);

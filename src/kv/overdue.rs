@@ -197,7 +197,8 @@ impl Store {
     ) -> bool {
         let returned = match outcome {
             ReadResult::Slow(_) => {
-                let (work_left, reply_bytes_max) = (OVERDUE_WORK_MAX, usize::MAX);
+                let work_left = OVERDUE_WORK_MAX;
+                let reply_bytes_max = usize::MAX;
                 let version = ClusterVersion::LATEST;
                 let mut context = QueryContext {
                     applied_index: 0,

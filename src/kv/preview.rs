@@ -41,7 +41,8 @@ impl StateMachine {
                 Value::String(it) => Some((it.copy_range(0..it.len().min(bytes_max)), it.len())),
                 Value::Collection(_) => None,
             };
-            let (kind, version) = (found.value.type_name(), found.version);
+            let kind = found.value.type_name();
+            let version = found.version;
             keys.push(PreviewedKey { key: key.to_bytes(), kind, version, string });
         }
         (keys, true)

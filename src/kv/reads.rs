@@ -52,7 +52,8 @@ impl StateMachine {
         now_ms: u64,
         reply_bytes_max: usize,
     ) -> ReadResult {
-        let (database, read) = (statement.database, &statement.action);
+        let database = statement.database;
+        let read = &statement.action;
         let context = QueryContext {
             applied_index: self.visible_index(),
             now_ms,
@@ -69,7 +70,8 @@ impl StateMachine {
             Action::Call(call) => {
                 let seed = mix(mix(self.applied_index) ^ now_ms) ^ self.databases.next_read();
                 let budget = Budget::new(context.work_left, context.reply_bytes_max, 0);
-                let (databases, random) = (&self.databases, &Random::new(seed));
+                let databases = &self.databases;
+                let random = &Random::new(seed);
                 let store = databases.get(database);
                 let executed = match call.inspects() {
                     true => call.read(context.version, databases, database, &budget, random),
@@ -121,7 +123,8 @@ impl SlowQuery {
         let QueryContext { now_ms, work_left, reply_bytes_max, version, .. } = self.context;
         let budget = &mut Budget::of_read(work_left, reply_bytes_max, usize::MAX);
         budget.supervisor = supervisor;
-        let ((action, subset), random) = (listing.unzip(), &Random::new(self.seed));
+        let (action, subset) = listing.unzip();
+        let random = &Random::new(self.seed);
         let executed = match (action.unwrap_or(&self.action), &self.databases) {
             (Action::Query(query), _) => self.query(query, subset, budget),
             (Action::Call(call), Some((databases, selected))) => {

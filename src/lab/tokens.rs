@@ -15,19 +15,22 @@ pub(super) struct Token<'a> {
 /// Splits code into tokens, dropping whitespace and comments.
 pub(super) fn tokenize(code: &str) -> Vec<Token<'_>> {
     let mut tokens = Vec::new();
-    let (mut offset, mut spaced) = (0, true);
+    let mut offset = 0;
+    let mut spaced = true;
     while let Some(first) = code[offset..].chars().next() {
         let rest = &code[offset..];
         let blank = blank_length(rest);
         if blank > 0 {
-            (offset, spaced) = (offset + blank, true);
+            offset = offset + blank;
+            spaced = true;
             continue;
         }
         let length = literal_length(rest).unwrap_or_else(|| {
             rest.find(|next| !is_word(next)).unwrap_or(rest.len()).max(first.len_utf8())
         });
         tokens.push(Token { text: &rest[..length], offset, spaced });
-        (offset, spaced) = (offset + length, false);
+        offset = offset + length;
+        spaced = false;
     }
     tokens
 }

@@ -80,7 +80,8 @@ fn mutated_bodies(original: &[Token], edits: &[&Edit]) -> Result<Vec<(usize, Str
         let range = find_once(&mutated, &tokenize(find))?;
         mutated.splice(range, tokenize(replace));
     }
-    let (before, after) = (function_bodies(original), function_bodies(&mutated));
+    let before = function_bodies(original);
+    let after = function_bodies(&mutated);
     if outside(original, &before) != outside(&mutated, &after) {
         return Err("the edits unbalance brackets or change code outside a function body".into());
     }

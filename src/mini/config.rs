@@ -39,8 +39,12 @@ impl Config {
     }
 
     fn parse(mut machine: String) -> Result<Config, String> {
-        let (mut id, mut log, mut clients, mut peers) = (None, None, None, None);
-        let (mut init, mut arguments) = (false, std::env::args_os().skip(1));
+        let mut id = None;
+        let mut log = None;
+        let mut clients = None;
+        let mut peers = None;
+        let mut init = false;
+        let mut arguments = std::env::args_os().skip(1);
         while let Some(option) = arguments.next() {
             let mut value = || arguments.next().ok_or(format!("{option:?} needs a value"));
             match option.to_str() {

@@ -40,7 +40,9 @@ impl LogFile {
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
 
-        let (mut records, mut last_offset, mut length) = (Vec::new(), 0, 0);
+        let mut records = Vec::new();
+        let mut last_offset = 0;
+        let mut length = 0;
         while let Some(body) = record_at(&bytes, length) {
             last_offset = length;
             length += HEADER_BYTES + body.len();

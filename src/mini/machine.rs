@@ -45,7 +45,8 @@ pub enum Request<M: StateMachine> {
 /// The arguments of a command that takes exactly `N`.
 pub fn exactly<const N: usize>(name: &str, arguments: &[Word]) -> Result<[Word; N], Reply> {
     arguments.to_vec().try_into().map_err(|_| {
-        let (got, plural) = (arguments.len(), if N == 1 { "" } else { "s" });
+        let got = arguments.len();
+        let plural = if N == 1 { "" } else { "s" };
         let hint = if got > N && N > 1 { "; put quotes around a value with spaces" } else { "" };
         Reply::error("ERR", format!("{name} takes {N} argument{plural}, got {got}{hint}"))
     })

@@ -37,7 +37,8 @@ use crate::transport::handshake::inquiry::{self, Origin, Topic};
 // ---- Connections. ----
 
 pub fn connection_opened(node: &Node, id: ClientId, session: Session, now: Instant) -> Connection {
-    let (limits, budget) = (&node.config.limits, &node.memory.budget);
+    let limits = &node.config.limits;
+    let budget = &node.memory.budget;
     let features = Features {
         blocking: blocking::pipelines::Pushes::new(&node.blocking.keys),
         feed: None,
@@ -90,7 +91,8 @@ pub fn run_tasks(
     timer: Option<replay::BatchTimer>,
     wake: &dyn Fn(&[Arc<Client>]),
 ) -> (Executed, Vec<Event>) {
-    let (handoff, mut watch) = (&mut &node.snapshot_handoff, node.replay.lock_watch());
+    let handoff = &mut &node.snapshot_handoff;
+    let mut watch = node.replay.lock_watch();
     let observer = replay::Observer { watch: watch.as_deref_mut(), timer };
     let gauge = &node.memory.gauge;
     if timer.is_some() {
@@ -136,7 +138,8 @@ pub fn batch_applied(
     applied: &Applied,
     mut events: Vec<Event>,
 ) -> Vec<ClientId> {
-    let (executed, offset) = (applied.executed, machine.cluster().index_offset());
+    let executed = applied.executed;
+    let offset = machine.cluster().index_offset();
     let restored_at = executed.restored_at.map(|index| index + offset);
     let may_have_new_users = restored_at.is_some() || executed.users_changed_at.is_some();
 

@@ -34,7 +34,8 @@ struct Unparker(Parked);
 
 /// Creates both ends.
 pub fn notifier<T>() -> (Notifier<T>, Wakeups<T>) {
-    let ((sender, messages), parked) = (bounded(1), Parked::default());
+    let (sender, messages) = bounded(1);
+    let parked = Parked::default();
     (Notifier(Arc::new((sender, Unparker(Arc::clone(&parked))))), Wakeups { messages, parked })
 }
 
@@ -138,13 +139,15 @@ mod tests {
 
     #[test]
     fn no_wakeup_is_lost_and_the_last_notifier_ends_the_wait() {
-        let ((ping, pings), (pong, pongs)) = (notifier(), notifier());
+        let (ping, pings) = notifier();
+        let (pong, pongs) = notifier();
         thread::spawn(move || {
             while pings.wait() {
                 pong.notify();
             }
         });
-        let (started, timeout) = (Instant::now(), Duration::from_secs(60));
+        let started = Instant::now();
+        let timeout = Duration::from_secs(60);
         for _ in 0..2_000 {
             ping.notify();
             assert!(pongs.wait_timeout(timeout));

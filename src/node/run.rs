@@ -47,7 +47,8 @@ pub(crate) fn run_server(config: &ServerConfig, when_empty: WhenEmpty) -> Result
 }
 
 fn run(config: &ServerConfig, when_empty: WhenEmpty, logger: &Logger) -> Result<(), ServeError> {
-    let ((shutdown, reasons), (sighup, sighups)) = (bounded(4), bounded(1));
+    let (shutdown, reasons) = bounded(4);
+    let (sighup, sighups) = bounded(1);
     let is_starting = Arc::new(AtomicBool::new(true));
     shutdown::exit_on_panic(logger.clone());
     shutdown::forward_disk_failures(shutdown.clone());

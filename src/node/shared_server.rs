@@ -114,7 +114,8 @@ struct State {
 impl SharedServer {
     /// Puts `server` behind the mutex.
     pub fn new(server: Server, channels: Channels) -> SharedServer {
-        let (id, started) = (server.raft().id(), clock::now());
+        let id = server.raft().id();
+        let started = clock::now();
         let timeline = Arc::new(Timeline::new(id)); // ext::dashboard
         timeline.record_start(server.raft());
         let state = State {
@@ -128,7 +129,8 @@ impl SharedServer {
         };
         let state = Mutex::new(state);
         let is_excluded = AtomicBool::new(false);
-        let (measurements, probe) = Default::default();
+        let measurements = Default::default();
+        let probe = Default::default();
         SharedServer { id, state, is_excluded, started, channels, measurements, timeline, probe }
     }
 
@@ -248,7 +250,8 @@ impl SharedServer {
     fn unlock(&self, mut state: MutexGuard<'_, State>) -> Outputs {
         let difference = state.take_difference(); // ext::divergence
         let apply = state.take_apply_batch(); // first: it can create messages
-        let (send, raft) = (state.server.peers_with_messages(), state.server.raft());
+        let send = state.server.peers_with_messages();
+        let raft = state.server.raft();
         let write = raft.has_write() || raft.wants_more_space();
         let snapshot = raft.has_snapshot_work();
         let events = state.server.take_events();
@@ -283,7 +286,8 @@ impl SharedServer {
     /// A pause between reading the two clocks would look like a step of the wall clock, so such a
     /// reading is dropped.
     fn report_wall_clock(&self, state: &mut State) {
-        let (before_ms, unix_ms) = (self.elapsed_ms(clock::now()), unix_ms());
+        let before_ms = self.elapsed_ms(clock::now());
+        let unix_ms = unix_ms();
         state.wall_minus_monotonic_ms = None;
         if self.elapsed_ms(clock::now()).saturating_sub(before_ms) <= 1 {
             state.server.set_time(before_ms);

@@ -54,7 +54,8 @@ impl<T: Send + Sync + 'static> Spawner<T> {
         stack_bytes: usize,
         body: impl FnOnce(&Arc<T>) + Send + 'static,
     ) -> Result<(), ServeError> {
-        let (shared, thread) = (Arc::clone(&self.shared), Builder::new().name(name.to_owned()));
+        let shared = Arc::clone(&self.shared);
+        let thread = Builder::new().name(name.to_owned());
         spawn_with(thread.stack_size(stack_bytes), move || body(shared.wait()))
     }
 
@@ -62,7 +63,8 @@ impl<T: Send + Sync + 'static> Spawner<T> {
     pub fn lazy(&self, name: &str, body: impl FnOnce(&Arc<T>) + Send + 'static) -> LazyThread {
         let shared = Arc::clone(&self.shared);
         let body: Body = Box::new(move || body(shared.wait()));
-        let (is_started, failures) = (self.is_simulated.into(), LogSampler::default());
+        let is_started = self.is_simulated.into();
+        let failures = LogSampler::default();
         LazyThread {
             name: name.to_owned(),
             body: Arc::new(Mutex::new(Some(body))),
@@ -151,7 +153,8 @@ mod tests {
 
     #[test]
     fn a_lazy_thread_runs_once_when_it_is_needed_and_its_state_exists() {
-        let (spawner, (sender, runs)) = (Spawner::<u32>::new(), unbounded());
+        let spawner = Spawner::<u32>::new();
+        let (sender, runs) = unbounded();
         let lazy = spawner.lazy("lazy", move |it| sender.send(**it).expect("the test listens"));
         assert!(!lazy.start_if(|| false));
         assert!(lazy.start() && lazy.start_if(|| unreachable!("the thread runs")));

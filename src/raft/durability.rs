@@ -194,7 +194,8 @@ impl Raft {
         if !self.has_write() {
             return None;
         }
-        let (from, to) = (self.durable.index.next(), self.last_writable_index()); // ext::disk_full
+        let from = self.durable.index.next();
+        let to = self.last_writable_index(); // ext::disk_full
         let entries = self.log.slice_up_to(from, to, bytes_max);
         let index = entries.last().map_or(self.durable.index, |entry| entry.id.index);
         let hard_state = self.hard_state();

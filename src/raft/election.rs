@@ -178,7 +178,8 @@ impl Raft {
         // A match with the old leader's log says nothing about the new leader's log.
         // If it were acknowledged, the new leader would count entries that this server lacks.
         // Mutant: `ack-outlives-term`
-        (self.verified_index, self.acked_index) = (Index::ZERO, Index::ZERO);
+        self.verified_index = Index::ZERO;
+        self.acked_index = Index::ZERO;
         // Mutant: `pending-replies-outlive-term`
         self.pending_replies.clear();
         self.timer.term_begins();

@@ -209,7 +209,8 @@ impl Log {
             return Vec::new();
         }
         let before = self.bytes_through(from.previous());
-        let (first, end) = (self.offset(from), self.offset(to) + 1);
+        let first = self.offset(from);
+        let end = self.offset(to) + 1;
         let fits = |&&bytes: &&u64| bytes - before <= bytes_max as u64;
         let count = self.bytes_through.range(first..end).take_while(fits).count().max(1);
         self.entries.range(first..first + count).cloned().collect()

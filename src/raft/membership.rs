@@ -224,7 +224,8 @@ impl Raft {
     }
 
     pub(super) fn record_membership(&mut self) {
-        let (members, index) = (self.log.membership().clone(), self.log.membership_index());
+        let members = self.log.membership().clone();
+        let index = self.log.membership_index();
         self.record(Event::MembershipChanged { members, index });
     }
 }

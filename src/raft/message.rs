@@ -318,7 +318,9 @@ impl InstallSnapshot {
         check_request_term(self.term)?;
         check_position(self.snapshot.last, self.term)?;
         check_number(self.total_bytes)?;
-        let (offset, length, total) = (self.offset_bytes, self.length_bytes, self.total_bytes);
+        let offset = self.offset_bytes;
+        let length = self.length_bytes;
+        let total = self.total_bytes;
         let fits = offset <= total && length <= total - offset;
         if !fits || length != self.data.0.len() as u64 || self.snapshot.last == EntryId::ZERO {
             return Err(Malformed::NoSuchPart { offset, length, total });

@@ -137,7 +137,8 @@ impl Raft {
         let acks = peers.map(|peer| leader.progress[&peer].acked_seq);
         let newest_ack = acks.max().unwrap_or(HeartbeatSeq(u64::MAX)); // a sole voter needs none
         let mut reads = std::mem::take(&mut leader.reads);
-        let (count_before, mut position) = (reads.len(), 0);
+        let count_before = reads.len();
+        let mut position = 0;
         // Sequence numbers and read indexes never decrease along the queue, so the scan can stop at
         // the first read that fails either bound. This is conservative in one case. With three
         // servers, a follower's read needs no heartbeat ack, but if it was queued because the no-op
@@ -217,7 +218,8 @@ impl Leader {
         let faster = self.progress.values().filter(|other| other.acked_seq >= seq).count();
         let Some(progress) = self.progress.get_mut(&from) else { return };
         if seq > progress.acked_seq {
-            (progress.acked_seq, progress.acked_after) = (seq, faster);
+            progress.acked_seq = seq;
+            progress.acked_after = faster;
         }
     }
 }

@@ -159,7 +159,8 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else { return None };
         let heartbeat_seq =
             if needs_ack { leader.heartbeat_seq_to_send() } else { HeartbeatSeq::NONE };
-        let (term, leader_commit) = (self.current_term, self.commit_index);
+        let term = self.current_term;
+        let leader_commit = self.commit_index;
         let request = AppendEntries { term, prev, entries, leader_commit, heartbeat_seq };
         leader.progress.get_mut(&to)?.request_sent(&request);
         Some(request)

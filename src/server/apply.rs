@@ -110,8 +110,11 @@ pub(crate) fn run_tasks(
     let mut executed = Executed { finished, ..Executed::default() };
     let index_before = machine.applied_index();
     let mut events = Vec::with_capacity(writes);
-    let (mut answers, mut bytes, mut events_counted) = (0, 0, 0);
-    let (mut readers, mut last_reader) = (0, None);
+    let mut answers = 0;
+    let mut bytes = 0;
+    let mut events_counted = 0;
+    let mut readers = 0;
+    let mut last_reader = None;
     let mut prefetched = 0_usize;
     let mut spent_us = 0;
     while answers < limits.outcomes_max
@@ -189,7 +192,8 @@ pub(super) fn apply(
 ) -> Option<Applied> {
     // Use the entry's timestamp and never the local clock, so that all servers expire the same
     // keys.
-    let (index, timestamp_ms) = (committed.entry.id.index.0, committed.entry.timestamp.0);
+    let index = committed.entry.id.index.0;
+    let timestamp_ms = committed.entry.timestamp.0;
     let period = machine.clock_ms() / STATE_HASH_EVERY_MS;
     let body = committed.into_body();
     let is_user_change = matches!(body, Some(EntryBody::UserChange(..)));
@@ -213,7 +217,8 @@ pub(super) fn apply(
     // ext::divergence: periods are in log time, so all servers hash their state at the same
     // indexes. The hash after a change to the users also tells the peers that it is in force here.
     if machine.clock_ms() / STATE_HASH_EVERY_MS > period || is_user_change {
-        let (index, hash) = (Index(machine.applied_index()), machine.state_hash());
+        let index = Index(machine.applied_index());
+        let hash = machine.state_hash();
         executed.hash = Some(StateHash { index, hash });
     }
     done
@@ -344,11 +349,13 @@ mod tests {
     fn a_state_is_hashed_once_in_each_period_of_log_time() {
         let mut machine = StateMachine::default();
         let mut hashed_after = |index, timestamp| {
-            let (id, timestamp) = (EntryId::new(Term(1), Index(index)), Timestamp(timestamp));
+            let id = EntryId::new(Term(1), Index(index));
+            let timestamp = Timestamp(timestamp);
             let tasks =
                 &mut [Task::Apply(Entry { id, timestamp, payload: Payload::Noop }.into())].into();
-            let (clock, limits, handoff) =
-                (Default::default(), Default::default(), &mut LocalHandoff::default());
+            let clock = Default::default();
+            let limits = Default::default();
+            let handoff = &mut LocalHandoff::default();
             let (executed, _) = run_tasks(&mut machine, tasks, clock, limits, handoff, ());
             executed.hash.map(|it| it.index)
         };

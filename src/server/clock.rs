@@ -71,7 +71,8 @@ impl LogClock {
     /// Reports the timestamp of the last entry in the log.
     pub fn observe(&mut self, last_timestamp: Timestamp) {
         if last_timestamp != self.last_timestamp {
-            (self.last_timestamp, self.counted_from) = (last_timestamp, last_timestamp);
+            self.last_timestamp = last_timestamp;
+            self.counted_from = last_timestamp;
             self.stored_at_ms = self.now_ms;
         }
     }
@@ -133,7 +134,8 @@ impl Server {
         if last_entry == self.last_entry {
             return;
         }
-        let (previous, before) = (self.last_entry, self.clock.clone());
+        let previous = self.last_entry;
+        let before = self.clock.clone();
         self.last_entry = last_entry;
         if last_entry.index > Index::ZERO {
             self.clock.observe(self.raft.last_timestamp());

@@ -66,7 +66,9 @@ mod tests {
         handoff.discard_unused(snapshot);
         assert_eq!(handoff.restored.len(), 1);
         let mut machine = StateMachine::default();
-        let (tasks, (clock, limits)) = (&mut [Task::Restore(snapshot)].into(), Default::default());
+        let tasks = &mut [Task::Restore(snapshot)].into();
+        let clock = Default::default();
+        let limits = Default::default();
         let (executed, _) = run_tasks(&mut machine, tasks, clock, limits, &mut handoff, ());
         assert!(executed.restored_at.is_some());
         // This time the applier has already taken the first copy.

@@ -22,7 +22,8 @@ impl Server {
         self.observe_log();
         let leadership = (self.raft.leader(), self.raft.current_term());
         if leadership != self.leadership {
-            (self.leadership, self.is_upkeep_due) = (leadership, true);
+            self.leadership = leadership;
+            self.is_upkeep_due = true;
             self.gateway.observe_leader(leadership.0, leadership.1);
             if let (Some(_), term) = leadership {
                 self.elections.observe_leader(term); // ext::elections
@@ -112,7 +113,8 @@ impl Server {
             PeerMessage::ReadRefused { request } => self.gateway.handle_read_refused(request),
             // ext::divergence
             PeerMessage::StateHash { index, hash } => {
-                let (id, state) = (self.raft.id(), StateHash { index, hash });
+                let id = self.raft.id();
+                let state = StateHash { index, hash };
                 self.divergence.record_peer(id, from, state, self.raft.membership());
             }
             PeerMessage::Space(space) => self.handle_space(from, space), // ext::space

@@ -8,7 +8,8 @@ use super::Server;
 impl Server {
     /// Panics if this server's state violates an invariant. It visits every pending request.
     pub(crate) fn check_invariants(&self) {
-        let (leader, term) = (self.raft.leader(), self.raft.current_term());
+        let leader = self.raft.leader();
+        let term = self.raft.current_term();
         assert_eq!(
             self.gateway.leader(),
             leader.map(|leader| (leader, term)),

@@ -202,7 +202,8 @@ impl Server {
 /// The pops for one entry. The latest go first, because that is the order in which pops are undone.
 fn next_batch(mut pops: Vec<(PopId, &HeldPop)>) -> Option<Vec<PopId>> {
     pops.sort_by_key(|(_, pop)| Reverse(pop.index));
-    let (mut ids, mut bytes) = (Vec::new(), 0);
+    let mut ids = Vec::new();
+    let mut bytes = 0;
     for (id, pop) in pops {
         ids.push(id);
         bytes += pop.memory_bytes();

@@ -76,7 +76,9 @@ pub(crate) fn replace_if_skipped(skipped: &BTreeSet<EntryId>, entry: &mut Entry)
 
 /// Applies a committed entry outside a server, where nobody needs its events.
 pub(crate) fn replay(state: &mut StateMachine, entry: &Entry) -> Option<Reply> {
-    let (index, timestamp_ms, events) = (entry.id.index.0, entry.timestamp.0, &mut Vec::new());
+    let index = entry.id.index.0;
+    let timestamp_ms = entry.timestamp.0;
+    let events = &mut Vec::new();
     let Payload::Command(command) = &entry.payload else {
         state.apply_leader_entry(index, timestamp_ms, None, events);
         return None;
@@ -116,7 +118,8 @@ pub(crate) fn write<D: Disk>(
         state_hash: state.state_hash(),
         keys: state.key_count() as u64,
     };
-    let (mut writer, mut bytes) = (snapshots.begin(header)?, 0);
+    let mut writer = snapshots.begin(header)?;
+    let mut bytes = 0;
     snapshot::write(state, &mut |item: &[u8]| {
         bytes += item.len() as u64;
         report(bytes);
@@ -159,7 +162,9 @@ pub(crate) fn read_users<R: DiskReader>(reader: Reader<R>) -> Result<Users, Stat
 }
 
 fn read_beginning<R: DiskReader>(mut reader: Reader<R>) -> Result<Restore, StateFileError> {
-    let (id, mut restore, mut is_last) = (reader.header().id, Restore::default(), false);
+    let id = reader.header().id;
+    let mut restore = Restore::default();
+    let mut is_last = false;
     while !is_last && let Some(item) = reader.next_item()? {
         is_last = restore.has_reached_keys();
         restore.item(item).map_err(|source| StateFileError::State { id, source })?;
@@ -192,7 +197,8 @@ pub(crate) fn build_while<R: DiskReader, E: From<StateFileError> + From<Snapshot
 ) -> Result<StateMachine, E> {
     let id = reader.header().id;
     let invalid = |source| StateFileError::State { id, source };
-    let (mut restore, mut read_bytes) = (Restore::default(), 0);
+    let mut restore = Restore::default();
+    let mut read_bytes = 0;
     while let Some(item) = reader.next_item()? {
         restore.item(item).map_err(invalid)?;
         read_bytes += item.len() as u64;
@@ -205,7 +211,8 @@ pub(crate) fn build_while<R: DiskReader, E: From<StateFileError> + From<Snapshot
 
 /// Validates a snapshot as [`build`] does, with little memory.
 pub(crate) fn verify<R: DiskReader>(mut reader: Reader<R>) -> Result<(), StateFileError> {
-    let (id, mut verifier) = (reader.header().id, Verifier::new(false));
+    let id = reader.header().id;
+    let mut verifier = Verifier::new(false);
     let invalid = |source| StateFileError::State { id, source };
     while let Some(item) = reader.next_item()? {
         verifier.item(item).map_err(invalid)?;

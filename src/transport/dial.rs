@@ -176,7 +176,8 @@ impl Inquirer {
                 }
             }
         }
-        let (peer, security) = (ServerId(request.receiver), security.with_timeout(timeout));
+        let peer = ServerId(request.receiver);
+        let security = security.with_timeout(timeout);
         try_addresses(name, last_address, |address| {
             let (answer, stream, session) = open(address, peer, &security, timeout, ask, |_| ())?;
             self.kept = session.map(|session| (address, stream, session));

@@ -70,7 +70,8 @@ impl PeerLink {
     pub fn install(&self, stream: TcpStream, session: Option<TlsSession>) {
         let mut state = self.state.lock();
         state.close();
-        (state.stream, state.session) = (Some(stream), session);
+        state.stream = Some(stream);
+        state.session = session;
     }
 
     /// Takes the link down.
@@ -182,7 +183,8 @@ impl State {
         if let Some(stream) = self.stream.take() {
             socket::close(&stream);
         }
-        (self.session, self.fragments) = (None, FragmentQueue::default());
+        self.session = None;
+        self.fragments = FragmentQueue::default();
         self.clear(); // half of a frame would be garbage on the next connection
     }
 

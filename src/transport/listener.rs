@@ -94,7 +94,8 @@ impl Listener {
                 }
             }
         }
-        let (sockets, closed) = (sockets.into(), Arc::default());
+        let sockets = sockets.into();
+        let closed = Arc::default();
         Ok(Listener { sockets, turn: 0, closed, reserve: open_reserve() })
     }
 
@@ -320,8 +321,9 @@ impl Opening {
         let Opening { stream, session, packet, deadline } = self;
         let channel = Channel { socket: &stream, session: session.as_ref() };
         let report = handshake::answer_hello(channel, packet, ours, peers, history, deadline)?;
-        let (peer, standing, introduction) =
-            (report.identity, report.standing, report.introduction);
+        let peer = report.identity;
+        let standing = report.standing;
+        let introduction = report.introduction;
         stream.set_read_timeout(None)?;
         socket::prepare_for_peer(&stream)?;
         Ok(Inbound {

@@ -23,7 +23,8 @@ pub(super) fn within(
     resolve: impl FnOnce(&str) -> Addresses + Send + 'static,
 ) -> Option<Addresses> {
     let start = || {
-        let (name, (sender, result)) = (name.to_owned(), bounded(1));
+        let name = name.to_owned();
+        let (sender, result) = bounded(1);
         // If the system refuses the thread, the channel closes, and the next call tries again.
         drop(
             thread::Builder::new().name("lookup".into()).spawn(move || sender.send(resolve(&name))),
@@ -44,7 +45,8 @@ mod tests {
 
     #[test]
     fn a_slow_lookup_is_not_repeated_and_a_later_call_gets_its_result() {
-        let ((answer, answers), address) = (bounded(1), SocketAddr::from(([127, 0, 0, 1], 1)));
+        let (answer, answers) = bounded(1);
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let slow = move |_: &str| Ok(vec![answers.recv().expect("the test answers")]);
         assert!(within(Duration::ZERO, "slow", slow).is_none());
         answer.send(address).expect("the lookup waits");

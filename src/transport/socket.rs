@@ -158,7 +158,8 @@ pub(crate) fn is_read_closed(stream: &TcpStream) -> bool {
 
 /// Peeks at the next byte: `None` at the end of the input, `WouldBlock` if none has arrived.
 pub(crate) fn peek_nonblocking(stream: &TcpStream) -> io::Result<Option<u8>> {
-    let (mut byte, flags) = ([0], RecvFlags::PEEK | RecvFlags::DONTWAIT);
+    let mut byte = [0];
+    let flags = RecvFlags::PEEK | RecvFlags::DONTWAIT;
     let (bytes, _) = retry_on_intr(|| recv(stream, &mut byte, flags))?;
     Ok((bytes > 0).then_some(byte[0]))
 }
@@ -224,7 +225,8 @@ mod tests {
             let stream = TcpStream::connect(listener.local_addr().expect("it is bound"));
             let stream = stream.expect("the listener is open");
             // A send that blocks returns after this timeout, and fails the test.
-            let (timeout, start) = (Duration::from_secs(20), std::time::Instant::now());
+            let timeout = Duration::from_secs(20);
+            let start = std::time::Instant::now();
             stream.set_write_timeout(Some(timeout)).expect("it is open");
             while send(&stream, &vec![0; 1 << 20]).expect("it is open") > 0 {}
             assert!(start.elapsed() < timeout);

@@ -129,7 +129,8 @@ fn reported_writes_match_the_log() {
         ("line", "spread", &follower),
     ];
     for (protocol, to, addresses) in modes {
-        let (before, term) = (last_index(&cluster, leader), term(&cluster, leader));
+        let before = last_index(&cluster, leader);
+        let term = term(&cluster, leader);
         let options = format!(
             "--protocol {protocol} --to {to} --requests 500 --clients 7 --pipeline 3 --keys 50"
         );
@@ -188,8 +189,8 @@ fn a_timed_run(cluster: &Cluster) -> f64 {
     let options = "--seconds 1.5 --warmup 0.5 --clients 4 --progress";
     let output = bench(&cluster.addresses(), options);
     assert!(output.status.success(), "{}", text(&output));
-    let (table, progress) =
-        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let table = String::from_utf8_lossy(&output.stdout);
+    let progress = String::from_utf8_lossy(&output.stderr);
     for word in ["machine", "throughput", "writes", "p99.9", "refused 0"] {
         assert!(table.contains(word), "{word:?} is not in {table}");
     }
@@ -225,7 +226,8 @@ fn kill_the_leader_under_load() -> f64 {
         cluster.kill(leader);
         wait_for_more_keys(&cluster, 300);
     });
-    let (done, lost) = (number(&json, "/done"), number(&json, "/errors/lost"));
+    let done = number(&json, "/done");
+    let lost = number(&json, "/errors/lost");
     let uncertain = lost + number(&json, "/errors/unknown") + number(&json, "/unfinished");
     let keys = keys(&cluster);
     assert!((done - 20..=done + uncertain).contains(&keys), "{keys} keys: {json}");

@@ -141,7 +141,8 @@ fn a_directory_of_an_unreleased_version_is_refused_and_not_changed() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_directory_of_cluster_version_6_is_served_and_restored_with_its_users() {
-    let (cluster, restored) = (with_fixture("cluster-6-users"), Cluster::prepare(1));
+    let cluster = with_fixture("cluster-6-users");
+    let restored = Cluster::prepare(1);
     let output = restored.command("restore", 1, &restored.data(1)).arg(cluster.data(1)).output();
     let printed = text(&output.expect("start the binary"));
     assert!(printed.contains("with their passwords: users=3"), "{printed}");

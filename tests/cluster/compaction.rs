@@ -38,7 +38,8 @@ fn pipeline(address: &str, sets: impl Iterator<Item = String>) -> String {
     /// Without a bound, both sides would block in a write once the socket buffers are full.
     const IN_FLIGHT_MAX: usize = 500;
     let mut connection = Connection::open(address);
-    let (mut in_flight, mut reply) = (0, String::new());
+    let mut in_flight = 0;
+    let mut reply = String::new();
     for set in sets {
         connection.send(&format!("{set} KEEPTTL\n"));
         in_flight += 1;
@@ -226,7 +227,8 @@ fn a_rolling_restart_is_a_short_pause() {
 
 /// Asserts the results, and returns whether the pause was short.
 fn restart_under_load(cluster: &Cluster, id: usize) -> Result<(), String> {
-    let (leads, stalled) = (cluster.leader() == id, cluster.disk_stall_time());
+    let leads = cluster.leader() == id;
+    let stalled = cluster.disk_stall_time();
     let others: Vec<String> =
         (1..=3).filter(|other| *other != id).map(|other| cluster.address(other)).collect();
     let clients = (0..6).map(|i| vec![others[i % 2].clone()]).collect();
@@ -298,7 +300,8 @@ fn falsify_snapshot(cluster: &Cluster, id: usize) {
     };
     let (snapshots, found) = open();
     let file = found.newest.expect("a snapshot");
-    let (id, membership) = (file.id(), file.header().membership.clone());
+    let id = file.id();
+    let membership = file.header().membership.clone();
     let mut state = StateMachine::default();
     for index in 1..=id.last.index.0 {
         state.apply_leader_entry(index, id.timestamp.0, None, &mut Vec::new());

@@ -113,7 +113,8 @@ fn expire_does_not_rehash_the_value() {
         };
         std::iter::repeat_with(round).take(3).min().expect("three items")
     };
-    let (short, long) = (fastest("short"), fastest("long"));
+    let short = fastest("short");
+    let long = fastest("long");
     assert!(long < 4 * short + Duration::from_millis(100), "{long:?} instead of {short:?}");
 }
 
@@ -324,7 +325,8 @@ fn a_full_scan_keeps_its_place_in_the_pipeline() {
     assert_eq!(client.reply().len(), 1 + 20);
     assert_eq!(client.line(), ":900");
     // SCAN returns every key across its pages.
-    let (mut cursor, mut keys) = ("0".to_owned(), std::collections::BTreeSet::new());
+    let mut cursor = "0".to_owned();
+    let mut keys = std::collections::BTreeSet::new();
     loop {
         let page = client.request(&format!("SCAN {cursor} COUNT 70"));
         keys.extend(page[3..].iter().cloned());
@@ -405,7 +407,8 @@ fn request_size_limits_are_configurable() {
     cluster.limit("key_bytes = 10\nvalue_bytes = 100\narguments = 9\ntransaction_commands = 2");
     cluster.start_all();
     let mut client = Connection::open(&cluster.address(1));
-    let (key, value) = ("k".repeat(10), "v".repeat(100));
+    let key = "k".repeat(10);
+    let value = "v".repeat(100);
     assert_eq!(client.call(&format!("SET {key} {value}")), "+OK");
     for wrong in [
         format!("SET {key}k {value}"),

@@ -68,7 +68,8 @@ impl FailingSync {
     }
 
     fn serve(&self, cluster: &Cluster, id: usize) {
-        let (library, rule) = (self.library.display(), self.rule.display());
+        let library = self.library.display();
+        let rule = self.rule.display();
         cluster.serve_after(id, &format!("export LD_PRELOAD='{library}' SYNC_RULE='{rule}'"));
     }
 

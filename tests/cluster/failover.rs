@@ -33,7 +33,8 @@ fn a_failover_is_a_short_pause() {
 
 /// Asserts the results, and returns whether the pause was short.
 fn kill_the_leader_under_load(cluster: &Cluster) -> Result<(), String> {
-    let (leader, stalled) = (cluster.leader(), cluster.disk_stall_time());
+    let leader = cluster.leader();
+    let stalled = cluster.disk_stall_time();
     let others: Vec<usize> = (1..=3).filter(|id| *id != leader).collect();
     let clients = (0..8).map(|i| vec![cluster.address(others[i % 2])]).collect();
     let key = format!("visits{}", cluster.status(leader).expect("the leader's status").term);

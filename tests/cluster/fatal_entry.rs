@@ -180,7 +180,8 @@ fn an_interrupted_start_does_not_lead_to_skipping_an_executed_write() {
     for signal in [Signal::TERM, Signal::KILL] {
         // The process runs in short steps, so that the test cannot miss the scripts.
         let entry = wait_for("a start is caught in a script", TIMEOUT, || {
-            let (earlier, since) = (recoveries(), Instant::now());
+            let earlier = recoveries();
+            let since = Instant::now();
             cluster.serve(1);
             let is_starting = |_: &u64| recoveries() == earlier && since.elapsed() < TIMEOUT;
             let caught = (0..).take_while(is_starting).find_map(|_| {

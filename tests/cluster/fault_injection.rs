@@ -37,7 +37,8 @@ fn wait_for_reason(cluster: &Cluster, id: usize, reason: &str) {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn stepdown_causes_an_election() {
     let cluster = Cluster::start(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let term = cluster.status(leader).expect("a running server").term;
     let refused = cluster.client(follower).request("RAFT STEPDOWN");
     assert!(matches!(&refused, Answer::Refused(it) if it.starts_with("-NOTLEADER")), "{refused:?}");
@@ -53,7 +54,8 @@ fn stepdown_causes_an_election() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_partitioned_leader_serves_no_stale_read() {
     let cluster = cluster_with_faults(3);
-    let (old, follower) = (cluster.leader(), cluster.follower());
+    let old = cluster.leader();
+    let follower = cluster.follower();
     assert_eq!(reply(&cluster, old, "SET color blue"), "+OK");
     assert!(reply(&cluster, follower, "FAULT PARTITION 1 2,3").contains("nothing is cut"));
     let partitioned = reply(&cluster, follower, &format!("FAULT PARTITION {old}"));

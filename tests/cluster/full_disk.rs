@@ -51,7 +51,8 @@ fn fill(client: &mut Client, prefix: &str) -> BTreeMap<String, String> {
     let mut last_success = Instant::now();
     for number in 0.. {
         assert!(Instant::now() < end, "the disk does not fill up");
-        let (key, value) = (format!("{prefix}{number}"), value(number));
+        let key = format!("{prefix}{number}");
+        let value = value(number);
         match client.request(&format!("SET {key} {value}")) {
             Answer::Done(reply) => {
                 assert_eq!(reply, "+OK");
@@ -206,7 +207,8 @@ fn a_lease_does_not_make_an_idle_full_server_repeat_its_snapshot() {
     assert!(client.retry("LEASE GRANT 3600000").starts_with(':'));
     let mut acknowledged = fill(&mut client, "k");
     let saved = || cluster.log_text(1).matches("saved snapshot=").count();
-    let (before, applied) = (saved(), cluster.status(1).expect("a running server").applied);
+    let before = saved();
+    let applied = cluster.status(1).expect("a running server").applied;
     wait_for("ticks of lease time", 4 * DETECTION_TIMEOUT, || {
         cluster.status(1).filter(|status| status.applied >= applied + 20)
     });
@@ -308,7 +310,8 @@ fn full_file_systems_stop_no_server() {
     // but must persist the restarted server's new incarnation, or no election can succeed. Reads
     // are not checked, because the new leader's no-op may not fit on the full disk.
     let down = cluster.leader();
-    let (restarted, full) = (down % 3 + 1, (down + 1) % 3 + 1);
+    let restarted = down % 3 + 1;
+    let full = (down + 1) % 3 + 1;
     disks[restarted - 1].free();
     disks[full - 1].fill(); // again, because the server may have freed some blocks
     cluster.kill(restarted);

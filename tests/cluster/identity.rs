@@ -287,7 +287,8 @@ fn a_server_that_was_down_learns_of_its_removal_even_if_no_file_names_it() {
     site.list_servers([1, 2]);
     [1, 2].into_iter().for_each(|id| site.restart(id));
     site.leader();
-    let (own_file, data) = (own_file.display(), site.data(3));
+    let own_file = own_file.display();
+    let data = site.data(3);
     let data = data.display();
     site.serve_after(3, &format!("set -- \"$1\" serve --config {own_file} --id 3 --data {data}"));
     site.wait_for_log(3, "is not among our peers");

@@ -40,7 +40,8 @@ fn largest_request(excess_bytes: usize) -> String {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_longest_key_and_value_are_written_through_a_follower() {
     let cluster = Cluster::start(3);
-    let (key, value) = ("k".repeat(64 * 1024), "0123456789abcdef".repeat(MIB));
+    let key = "k".repeat(64 * 1024);
+    let value = "0123456789abcdef".repeat(MIB);
     retry_if_slow(|| {
         without_election(&cluster, || {
             let mut client = open(&cluster, cluster.follower());
@@ -155,7 +156,8 @@ fn many_clients_with_the_largest_requests_all_succeed() {
 /// Relays each connection to `target` at 100 Mbit/s.
 fn relay_slowly(listener: &TcpListener, target: &str) {
     fn copy(mut from: TcpStream, mut to: TcpStream) {
-        let (mut buffer, mut due) = (vec![0; 64 * 1024], Instant::now());
+        let mut buffer = vec![0; 64 * 1024];
+        let mut due = Instant::now();
         while let Ok(bytes @ 1..) = from.read(&mut buffer)
             && to.write_all(&buffer[..bytes]).is_ok()
         {
@@ -180,7 +182,8 @@ fn heartbeats_and_reads_pass_the_largest_entry_on_slow_links() {
     let cluster = Cluster::prepare(3);
     let mut text = fs::read_to_string(cluster.config()).expect("read cluster.toml");
     for (id, port) in (1..=3).zip(free_ports(3)) {
-        let (advertised, target) = (cluster.peer_address(id), format!("127.0.0.1:{port}"));
+        let advertised = cluster.peer_address(id);
+        let target = format!("127.0.0.1:{port}");
         let line = format!("peer = \"{advertised}\"\n");
         text = text.replace(&line, &format!("{line}peer_listen = \"{target}\"\n"));
         let listener = TcpListener::bind(advertised).expect("a free port");
@@ -190,9 +193,11 @@ fn heartbeats_and_reads_pass_the_largest_entry_on_slow_links() {
     cluster.start_all();
 
     retry_if_slow(|| {
-        let (mut writer, stop) = (open(&cluster, cluster.follower()), AtomicBool::new(false));
+        let mut writer = open(&cluster, cluster.follower());
+        let stop = AtomicBool::new(false);
         let slowest_read = |id| {
-            let (mut client, mut slowest) = (open(&cluster, id), Duration::ZERO);
+            let mut client = open(&cluster, id);
+            let mut slowest = Duration::ZERO;
             while !stop.load(Relaxed) {
                 let start = Instant::now();
                 assert_eq!(client.call("GET missing"), "_");

@@ -348,7 +348,8 @@ fn clients_cannot_exhaust_the_descriptors() {
         cluster.serve_after(id, "ulimit -n 64");
     }
     cluster.wait_until_settled();
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let address = cluster.address(leader);
     let mut clients: Vec<Connection> = (0..100).map(|_| Connection::open(&address)).collect();
     // A refused client may find its connection closed at any moment.
@@ -375,7 +376,8 @@ fn a_leader_takes_larger_requests_than_its_own_limit() {
     let file = std::fs::read_to_string(cluster.config()).expect("read cluster.toml");
     cluster.limit("value_bytes = 4096\nrequest_bytes = 16384\nline_bytes = 16384");
     cluster.start_all();
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.kill(follower);
     std::fs::write(cluster.config(), file).expect("a writable directory");
     cluster.serve(follower);

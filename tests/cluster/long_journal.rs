@@ -42,7 +42,8 @@ fn catch_up(cluster: &Cluster, ids: &[usize]) -> u64 {
 
 /// Waits for `ids` after each batch, because a lagging voter would bring the snapshot forward.
 fn write(cluster: &Cluster, ids: &[usize], keys: usize, letter: &str) {
-    let (mut client, value) = (cluster.client(cluster.leader()), letter.repeat(VALUE_BYTES));
+    let mut client = cluster.client(cluster.leader());
+    let value = letter.repeat(VALUE_BYTES);
     for key in 1..=keys {
         assert_eq!(client.retry(&format!("SET k{key} {value}")), "+OK");
         if key.is_multiple_of(BATCH_VALUES) {
@@ -187,7 +188,8 @@ fn a_restart_applies_the_journal_without_keeping_it_in_memory() {
 fn the_data_does_not_depend_on_the_record_of_the_compaction() {
     let cluster = Cluster::prepare(1);
     kill_with_long_journal(&cluster, &[1]);
-    let (data, original) = (cluster.data(1), cluster.path().join("original"));
+    let data = cluster.data(1);
+    let original = cluster.path().join("original");
     let (term, index) = find_mistake(&cluster);
     fs::remove_file(data.join("compacted.json")).expect("a compacted log");
     copy_dir(&data, &original);
@@ -216,7 +218,8 @@ fn an_absent_voter_brings_the_snapshot_forward_and_catches_up() {
     // By default, spare memory would hold all that it misses.
     cluster.set("storage", "log_tail_bytes = '2MiB'");
     fill(&cluster, &[1, 2, 3]);
-    let (absent, before) = (cluster.follower(), catch_up(&cluster, &[1, 2, 3]));
+    let absent = cluster.follower();
+    let before = catch_up(&cluster, &[1, 2, 3]);
     cluster.kill(absent);
     write(&cluster, &[], JOURNAL_VALUES, "b");
     wait_for("an early snapshot", TIMEOUT, || {

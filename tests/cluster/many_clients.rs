@@ -28,13 +28,15 @@ fn only_the_first_clients_get_a_thread() {
     let mut clients = Vec::new();
     let mut add_clients = || {
         for _ in 0..CLIENTS {
-            let (mut client, number) = (Connection::open(&cluster.address(1)), clients.len());
+            let mut client = Connection::open(&cluster.address(1));
+            let number = clients.len();
             assert_eq!(client.call(&format!("SET key{number} {number}")), "+OK");
             clients.push(client);
         }
         cluster.threads(1)
     };
-    let (before, after) = (add_clients(), add_clients());
+    let before = add_clients();
+    let after = add_clients();
     if crate::support::fast_paths() {
         assert!(before < CLIENTS && after < before + 10, "{before} threads, then {after}");
     } else {
@@ -232,7 +234,8 @@ fn batching_keeps_each_clients_replies_in_order() {
             client.half_close();
         }
         for (number, client) in clients.iter_mut().enumerate() {
-            let (next, last) = (round + 1, round + 2);
+            let next = round + 1;
+            let last = round + 2;
             let waited = if number % 2 == 0 { "+OK" } else { "+PONG" };
             let expected =
                 format!("+OK :{next} {waited} +OK +QUEUED *1 :{last} +{last}").replace(' ', "\n");

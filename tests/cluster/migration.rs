@@ -94,7 +94,8 @@ fn stand_in_for_redis() -> (Cluster, String) {
 
 #[test]
 fn every_type_survives_every_way_out_and_in() {
-    let (cluster, (redis, url)) = (filled(Cluster::start(1)), stand_in_for_redis());
+    let cluster = filled(Cluster::start(1));
+    let (redis, url) = stand_in_for_redis();
     send(&cluster, &STREAM);
     let describe = ["SELECT 15", "XPENDING events workers"];
     let pending = send(&cluster, &describe);
@@ -135,7 +136,8 @@ fn a_difference_is_listed_and_is_corrected_only_if_a_flag_asks() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn nothing_is_deleted_if_the_source_may_be_incomplete() {
-    let (cluster, (redis, url)) = (filled(Cluster::start(1)), stand_in_for_redis());
+    let cluster = filled(Cluster::start(1));
+    let (redis, url) = stand_in_for_redis();
     succeed(&cluster, &["export", "--to", "set.rdb", "--match", "set"]);
     put(&cluster, "aof", [&get(&cluster, "set.rdb")[..], b"*1\r\n$5\r\nMULTI\r\n"].concat());
     assert_eq!(listed(&cluster, &["import", "aof", "--delete"], "not_checked"), json!([null]));
@@ -157,7 +159,8 @@ fn a_damaged_file_writes_nothing_and_what_cannot_be_imported_is_listed() {
     let cluster = filled(Cluster::start(1));
     succeed(&cluster, &["export", "--to", "out.rdb"]);
     send(&cluster, &["FLUSHALL"]);
-    let (rdb, twice) = (get(&cluster, "out.rdb"), KEYS.repeat(2));
+    let rdb = get(&cluster, "out.rdb");
+    let twice = KEYS.repeat(2);
     // More than one batch precedes the damage.
     let line =
         |key| format!("{}\n", json!({"key": format!("{key}"), "type": "string", "value": ""}));
@@ -230,7 +233,8 @@ fn a_file_that_other_tools_have_reformatted_or_padded_is_imported() {
     }
     // These objects cross the end of the reader's buffer, and the last is longer than the buffer.
     let long = |bytes: usize| {
-        let (key, value) = (bytes.to_string(), "}".repeat(bytes));
+        let key = bytes.to_string();
+        let value = "}".repeat(bytes);
         json!({"key": key, "type": "string", "value": value})
     };
     put(&cluster, "file", json!([40_000, 50_000, 300_000].map(long)).to_string());
@@ -293,10 +297,12 @@ fn a_key_with_an_implausible_deadline_is_listed_and_is_not_deleted() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_lock_from_a_running_cluster_gets_a_deadline_or_the_report_warns() {
-    let (cluster, (source, url)) = (Cluster::start(1), stand_in_for_redis());
+    let cluster = Cluster::start(1);
+    let (source, url) = stand_in_for_redis();
     cluster.wait_until_settled();
     let lease = send(&source, &["LEASE GRANT 600000"]).replace(':', "");
-    let (lock, set) = (format!("LOCK job a LEASE {lease}"), format!("SET short a LEASE {lease}"));
+    let lock = format!("LOCK job a LEASE {lease}");
+    let set = format!("SET short a LEASE {lease}");
     send(&source, &[&lock, &set, "EXPIRE short 300", "SET plain a"]);
     // A tick of lease time during the last pass counts as a write, so the exit code may be 12.
     for flag in ["--replace", "--dry-run"] {

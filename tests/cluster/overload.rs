@@ -57,7 +57,9 @@ fn flood(address: &str, value_bytes: usize, stop: &AtomicBool) -> BTreeMap<Strin
             sent
         });
         let mut replies = BTreeMap::new();
-        let (mut reply, mut answered, mut stopped_at) = (String::new(), 0, None);
+        let mut reply = String::new();
+        let mut answered = 0;
+        let mut stopped_at = None;
         while client.stream.read_line(&mut reply).is_ok_and(|bytes| bytes > 0) {
             let word = reply.split_whitespace().next().unwrap_or_default();
             *replies.entry(word.to_owned()).or_default() += 1;
@@ -87,7 +89,8 @@ fn check(replies: &BTreeMap<String, usize>) {
 /// Runs eight clients that each send one write at a time. Returns the sorted latencies.
 fn closed_loop_clients(address: &str, during: Duration) -> Vec<Duration> {
     let write = |number: usize| {
-        let (mut client, started) = (Connection::open(address), Instant::now());
+        let mut client = Connection::open(address);
+        let started = Instant::now();
         let mut latencies = Vec::new();
         while started.elapsed() < during {
             let sent = Instant::now();
@@ -111,7 +114,8 @@ fn closed_loop_clients(address: &str, during: Duration) -> Vec<Duration> {
 fn peak_log_kib(server: &mut Connection, during: Duration) -> usize {
     /// Three of the flood's SETs are merged into one entry.
     const ENTRY_KIB: usize = 12;
-    let (started, mut entries_max) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut entries_max = 0;
     while started.elapsed() < during {
         let info = server.request("INFO raft");
         let index = |name: &str| -> usize {
@@ -136,7 +140,8 @@ fn memory_stays_bounded_under_overload() {
     cluster.set("storage", "snapshot_bytes = 16777216\nlog_tail_bytes = 4194304");
     cluster.start_all();
     let leader = cluster.leader();
-    let (before, address) = (term(&cluster), cluster.address(leader));
+    let before = term(&cluster);
+    let address = cluster.address(leader);
     let peaks = || [1, 2, 3].map(|id| cluster.peak_memory_kib(id));
     let stop = AtomicBool::new(false);
     let mut observer = Connection::open(&address);
@@ -172,7 +177,8 @@ fn memory_stays_bounded_under_overload() {
 fn a_greedy_client_starves_nobody() {
     let _exclusive = exclusive();
     let cluster = start("");
-    let (before, address) = (term(&cluster), cluster.address(cluster.leader()));
+    let before = term(&cluster);
+    let address = cluster.address(cluster.leader());
     let stop = AtomicBool::new(false);
     let (latencies, greedy) = thread::scope(|scope| {
         let greedy = scope.spawn(|| flood(&address, 256, &stop));
@@ -202,7 +208,8 @@ fn thousands_of_idle_clients_are_cheap() {
     let is_enough = limit.is_none_or(|limit| limit > IDLE as u64 + 200);
     assert!(is_enough, "`ulimit -Hn` is {limit:?}: too few for {IDLE} connections");
     let cluster = start(&format!("connections = {}", IDLE + 100));
-    let (before, leader) = (term(&cluster), cluster.leader());
+    let before = term(&cluster);
+    let leader = cluster.leader();
     let address = cluster.address(leader);
     let load = || {
         let rounds = (0..5).map(|_| closed_loop_clients(&address, Duration::from_secs(1)).len());

@@ -23,7 +23,8 @@ fn a_listing_that_is_too_large_for_one_reply_is_read_with_a_cursor() {
     assert!(error.starts_with("-TOOBIG ") && error.contains("CURSOR"), "{error}");
 
     for (request, count) in [("PREFIX doc: LIMIT 50", 90), ("RANGE doc: e", 90), ("RANGE d", 91)] {
-        let (mut found, mut cursor) = (Vec::new(), "0".to_owned());
+        let mut found = Vec::new();
+        let mut cursor = "0".to_owned();
         loop {
             let page = client.request(&format!("{request} CURSOR {cursor}"));
             found.extend(page[3..].iter().step_by(2).map(|line| line[1..].to_owned()));

@@ -46,7 +46,8 @@ impl Network {
         run_ip(&format!("addr add {subnet}.254/24 dev {tag}b"));
         run_ip(&format!("link set {tag}b up"));
         for id in 1..=servers {
-            let (namespace, veth) = (network.namespace(id), format!("{tag}c{id}"));
+            let namespace = network.namespace(id);
+            let veth = format!("{tag}c{id}");
             run_ip(&format!("netns add {namespace}"));
             run_ip(&format!("link add {veth} type veth peer name eth0 netns {namespace}"));
             run_ip(&format!("link set {veth} master {tag}b up"));
@@ -242,9 +243,11 @@ fn serves_within(cluster: &Cluster, within: Duration) {
 fn a_rejoining_follower_does_not_depose_the_leader() {
     let network = Network::new(3, 1);
     let cluster = network.cluster();
-    let (follower, before) = (cluster.follower(), term(&cluster));
+    let follower = cluster.follower();
+    let before = term(&cluster);
     network.isolate(follower);
-    let (end, mut samples) = (Instant::now() + Duration::from_secs(10), 0);
+    let end = Instant::now() + Duration::from_secs(10);
+    let mut samples = 0;
     while Instant::now() < end {
         if let Some(status) = cluster.status(follower) {
             assert_eq!(status.term, before, "an isolated server keeps its term");
@@ -253,7 +256,8 @@ fn a_rejoining_follower_does_not_depose_the_leader() {
         std::thread::sleep(Duration::from_millis(200));
     }
     assert!(samples > 10, "only {samples} status replies");
-    let (leader, before) = (cluster.leader(), term(&cluster)); // may have changed meanwhile
+    let leader = cluster.leader();
+    let before = term(&cluster); // may have changed meanwhile
     network.heal();
     assert!(matches!(cluster.client(leader).request("SET rejoined yes"), Answer::Done(_)));
     let commit = cluster.status(leader).expect("the leader's status").commit;
@@ -269,7 +273,9 @@ fn a_rejoining_follower_does_not_depose_the_leader() {
 fn one_cut_link_causes_at_most_one_election() {
     let network = Network::new(3, 2);
     let cluster = network.cluster();
-    let (leader, follower, before) = (cluster.leader(), cluster.follower(), term(&cluster));
+    let leader = cluster.leader();
+    let follower = cluster.follower();
+    let before = term(&cluster);
     network.cut_both(leader, follower);
     let end = Instant::now() + Duration::from_secs(15);
     let mut client = cluster
@@ -295,7 +301,8 @@ fn a_large_entry_on_a_slow_link_causes_no_election() {
     network.slow_down("20mbit");
     let cluster = network.cluster();
     retry_if_slow(|| {
-        let (leader, before) = (cluster.leader(), term(&cluster));
+        let leader = cluster.leader();
+        let before = term(&cluster);
         for id in [leader, cluster.follower()] {
             let set = format!("SET large {}", "x".repeat(1_000_000));
             let answer =
@@ -314,7 +321,9 @@ fn a_large_entry_on_a_slow_link_causes_no_election() {
 fn a_link_that_flaps_costs_at_most_an_election() {
     let network = Network::new(3, 4);
     let cluster = network.cluster();
-    let (leader, follower, before) = (cluster.leader(), cluster.follower(), term(&cluster));
+    let leader = cluster.leader();
+    let follower = cluster.follower();
+    let before = term(&cluster);
     let third = (1..=3).find(|id| ![leader, follower].contains(id)).expect("three items");
     let mut client = cluster.client(third);
     for _ in 0..50 {
@@ -365,7 +374,8 @@ fn a_server_starts_without_its_name_server() {
     let network = Network::new(3, 6);
     network.name_servers();
     let cluster = network.cluster_at(|id| format!("server-{id}"));
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     network.break_name_resolution();
     let reached = format!(" connected to peer=n{leader} ");
     let times = || cluster.log_text(follower).matches(&reached).count();

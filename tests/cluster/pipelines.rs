@@ -126,9 +126,11 @@ impl Progress {
 
     /// Sends pipelines until the connection breaks or the test is over.
     fn converse(&self, mut connection: Connection, protocol: Protocol, seed: u64) -> History {
-        let (mut history, mut random) = (History::new(), fastrand::Rng::with_seed(seed));
+        let mut history = History::new();
+        let mut random = fastrand::Rng::with_seed(seed);
         while !self.stop.load(Ordering::Relaxed) {
-            let (mut pipeline, mut text) = (Vec::new(), String::new());
+            let mut pipeline = Vec::new();
+            let mut text = String::new();
             for _ in 0..random.usize(2..12) {
                 let token = || format!("{:07},", self.tokens.fetch_add(1, Ordering::Relaxed));
                 let token = random.bool().then(token);
@@ -178,7 +180,8 @@ impl Progress {
 
 /// `lengths` has the length of the key right after each token that it contains.
 fn check(history: &History, lengths: &BTreeMap<&str, usize>) {
-    let (mut seen, mut last_write) = (0, 0);
+    let mut seen = 0;
+    let mut last_write = 0;
     for pipeline in history {
         let mut is_refused = false;
         for Exchange { token, reply } in pipeline {
@@ -206,11 +209,13 @@ fn pipelined_histories_hold_across_transfers_kills_and_a_lost_majority() {
     let cluster = Cluster::prepare(3);
     cluster.limit("request_deadline_ms = 500");
     cluster.start_all();
-    let (progress, addresses) = (Progress::default(), cluster.addresses());
+    let progress = Progress::default();
+    let addresses = cluster.addresses();
     let histories: Vec<History> = thread::scope(|scope| {
         let stop = StopOnDrop(&progress.stop);
         let start = |number: usize| {
-            let (progress, address) = (&progress, &addresses[number % 3]);
+            let progress = &progress;
+            let address = &addresses[number % 3];
             let protocol = [Protocol::Line, Protocol::Resp][number % 2];
             scope.spawn(move || progress.run_client(address, protocol, number as u64))
         };

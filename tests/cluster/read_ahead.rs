@@ -141,7 +141,8 @@ fn a_reader_may_pause_in_a_lasting_shortage_if_no_other_request_is_refused() {
         "client_memory_bytes = '8MiB'\nend_stuck_pipelines = true\nrequest_deadline_ms = 30000";
     in_a_lasting_shortage(limits, |cluster, mut client, is_sent| {
         // This request waits for more than half of the 24 s after which it would be refused.
-        let (start, mut waiting) = (std::time::Instant::now(), open(cluster, Protocol::Resp));
+        let start = std::time::Instant::now();
+        let mut waiting = open(cluster, Protocol::Resp);
         let large = thread::spawn(move || {
             thread::sleep(PAUSE_MAX / 2);
             waiting.call(&format!("SET large {}", "y".repeat(1_000_000)))

@@ -97,7 +97,8 @@ fn a_leader_that_has_just_been_cut_off_is_not_ready() {
 
 #[test]
 fn servers_of_two_clusters_are_not_ready_even_if_the_clusters_have_one_id() {
-    let (one, other) = (Cluster::start(1), Cluster::prepare(1));
+    let one = Cluster::start(1);
+    let other = Cluster::prepare(1);
     let config = std::fs::read_to_string(other.config()).expect("read cluster.toml");
     std::fs::write(other.config(), config.replace(&other.id, &one.id)).expect("write it");
     other.start_all();

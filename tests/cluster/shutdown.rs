@@ -46,7 +46,8 @@ fn sigterm_shuts_a_server_down_gracefully() {
 fn a_stopping_server_ends_a_redis_connection_without_refusing_a_request() {
     let cluster = Cluster::start(1);
     let open = || Connection::try_open(&cluster.address(1), Protocol::Resp, REPLY_TIMEOUT);
-    let (mut idle, mut busy) = (open().expect("connect"), open().expect("connect"));
+    let mut idle = open().expect("connect");
+    let mut busy = open().expect("connect");
     assert_eq!(cluster.client(1).retry(&format!("SETRANGE large {} x", (1 << 20) - 1)), ":1048576");
     // Its unread replies keep the server running for seconds.
     let mut slow_reader = Connection::open(&cluster.address(1));

@@ -199,7 +199,8 @@ fn a_port_in_use_is_exit_code_6() {
 }
 
 fn open_without_login(cluster: &Cluster) -> Option<Connection> {
-    let (address, access) = (cluster.address(1), Access::default());
+    let address = cluster.address(1);
+    let access = Access::default();
     Connection::try_open_with(&address, &access, Protocol::Resp, REPLY_TIMEOUT).ok()
 }
 

@@ -42,7 +42,8 @@ fn an_idle_server_has_at_most_twenty_threads() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_feature_starts_its_threads_only_where_it_is_used() {
     let cluster = Cluster::start_with_stable_leader(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let mut subscriber = Connection::open(&cluster.address(follower));
     assert!(subscriber.request("SUBSCRIBE news").contains(&"+news".to_owned()));
     assert_eq!(Connection::open(&cluster.address(leader)).call("PUBLISH news hello"), ":1");
@@ -89,7 +90,8 @@ fn a_wait_times_out_although_the_system_refuses_further_threads() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_server_is_ready_for_logins_once_there_is_a_password() {
     let cluster = Cluster::start_with_stable_leader(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let mut client = Connection::open(&cluster.address(leader));
     assert_eq!(client.call("ACL SETUSER default >a-long-password"), "+OK");
     wait_for("the follower starts the threads", REPLY_TIMEOUT, || {

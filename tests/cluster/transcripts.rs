@@ -97,7 +97,8 @@ fn the_sessions_of_each_page_are_true_in_order_on_one_store() {
     let pages = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/docs/use"));
     let pages = pages.expect("the manual").map(|it| fs::read_to_string(it?.path()));
     let pages = pages.map(|page| page.expect("a page"));
-    let (cluster, mut count) = (&Cluster::start_with_stable_leader(3), 0);
+    let cluster = &Cluster::start_with_stable_leader(3);
+    let mut count = 0;
     for page in pages.chain([include_str!("../../README.md").to_owned()]) {
         assert_eq!(cluster.client(1).retry("FLUSHALL"), "+OK");
         let mut lines = Vec::from_iter(blocks(&page, "console").into_iter().flat_map(str::lines));
@@ -106,7 +107,9 @@ fn the_sessions_of_each_page_are_true_in_order_on_one_store() {
         for line in lock.flat_map(str::lines) {
             lines.extend(line.split("  ").map(str::trim).filter(|it| !it.is_empty()).take(2));
         }
-        let (connections, values, unread) = Default::default();
+        let connections = Default::default();
+        let values = Default::default();
+        let unread = Default::default();
         let mut reader = Reader { cluster, connections, values, unread, has_redis_cli: false };
         lines.iter().for_each(|line| reader.follow(line));
         count += reader.connections.len();
@@ -118,7 +121,8 @@ fn the_sessions_of_each_page_are_true_in_order_on_one_store() {
 #[test]
 fn the_small_server_has_the_replies_of_the_full_server() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/mini/tests/mini/transcript.txt");
-    let (session, cluster) = (fs::read_to_string(path).expect("the transcript"), Cluster::start(1));
+    let session = fs::read_to_string(path).expect("the transcript");
+    let cluster = Cluster::start(1);
     let mut connection = Connection::open(&cluster.address(1));
     let mut lines = session.lines().peekable();
     assert!(lines.peek().is_some(), "the session is empty");

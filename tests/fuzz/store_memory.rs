@@ -60,10 +60,13 @@ fn a_key_takes_little_more_than_its_bytes() {
         (1000, 1, Expiry::Never, 1200),
     ] {
         let fill = || {
-            let (mut machine, value) = (StateMachine::default(), Bytes::from(vec![0; value_bytes]));
+            let mut machine = StateMachine::default();
+            let value = Bytes::from(vec![0; value_bytes]);
             for number in 0..KEYS {
-                let (key, value) = (key(number * stride % KEYS), value.clone());
-                let (condition, answer) = (Condition::Always, SetReply::Done);
+                let key = key(number * stride % KEYS);
+                let value = value.clone();
+                let condition = Condition::Always;
+                let answer = SetReply::Done;
                 apply(&mut machine, Command::Set { key, value, condition, expiry, answer });
             }
             machine

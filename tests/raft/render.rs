@@ -42,7 +42,8 @@ pub fn message(message: &Message) -> String {
         ),
         Message::InstallSnapshotReply(it) => {
             let gap = if it.gap { " (a chunk is missing)" } else { "" };
-            let (last, stored) = (it.last_index, it.stored_bytes);
+            let last = it.last_index;
+            let stored = it.stored_bytes;
             format!("InstallSnapshotReply {} snapshot={last} stored={stored}{gap}", it.term)
         }
         Message::TimeoutNow(it) => format!("TimeoutNow {}", it.term),

@@ -81,7 +81,8 @@ pub struct Server {
 /// Server `id` of a cluster of three, as it comes up with an empty disk.
 pub fn server(id: u32) -> Server {
     let id = ServerId(id);
-    let (options, recovered) = (options(), Recovered::default());
+    let options = options();
+    let recovered = Recovered::default();
     let membership = Membership::new((1..=3).map(ServerId));
     let raft = Raft::new(id, membership, options.clone(), recovered.clone(), 7);
     Server { raft, id, servers: 3, options, recovered }
@@ -108,7 +109,8 @@ impl Server {
             0 => Membership::default(),
             servers => Membership::new((1..=servers).map(ServerId)),
         };
-        let (options, recovered) = (self.options.clone(), self.recovered.clone());
+        let options = self.options.clone();
+        let recovered = self.recovered.clone();
         self.raft = Raft::new(self.id, membership, options, recovered, 7);
         self
     }
@@ -185,7 +187,8 @@ impl Server {
     pub fn steady_leader(self) -> Server {
         let mut server = self.leader();
         server.sync();
-        let (current, last) = (server.current_term(), server.status().last_index);
+        let current = server.current_term();
+        let last = server.status().last_index;
         for peer in server.peers() {
             server.sent(peer); // the probe
             server.step(peer, reply(current).matching(last.0));

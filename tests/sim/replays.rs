@@ -15,7 +15,8 @@ fn events(recording: &Value) -> impl Iterator<Item = &Value> {
 fn recording_does_not_change_a_run() {
     let options = Options { steps: 500, servers: Some(3), ..Options::default() };
     for seed in [7, bootstrap_seed(8)] {
-        let (replay, (stats, result)) = (record(&options, seed, None), run_seed(&options, seed));
+        let replay = record(&options, seed, None);
+        let (stats, result) = run_seed(&options, seed);
         assert_eq!((replay.stats, replay.result), (stats, result), "seed {seed}");
         assert_eq!((&replay.recording.violation, &replay.recording.omitted), (&None, &None));
         let recording = json!(replay.recording);
@@ -43,7 +44,8 @@ fn a_failing_run_ends_with_its_violation_and_has_the_faults_of_the_report() {
     assert_eq!(recording.faults.len(), failure.faults.len());
     assert!(record(&options, 7, None).recording.faults.len() > failure.faults.len());
 
-    let (violation, recording) = (recording.violation.clone().expect("one"), json!(recording));
+    let violation = recording.violation.clone().expect("one");
+    let recording = json!(recording);
     assert_eq!(violation.detail, failure.violation.detail);
     assert!(violation.source.is_some_and(|it| it.starts_with("src/sim/run/mod.rs:")));
     assert_eq!(Some(violation.step + 1), recording["steps"].as_array().map(Vec::len));

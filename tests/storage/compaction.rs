@@ -106,7 +106,8 @@ impl Model {
     /// Recovery with this snapshot: [IS6] [IS7].
     fn with_snapshot(&self, snapshot: SnapshotId) -> Model {
         let mut next = self.clone();
-        let (index, term) = (snapshot.last.index.0, snapshot.last.term.0);
+        let index = snapshot.last.index.0;
+        let term = snapshot.last.term.0;
         if !self.log.iter().any(|entry| entry.id == snapshot.last) {
             next.log = (1..=index).map(|index| entry(index, term)).collect();
         }
@@ -213,11 +214,14 @@ impl Server {
         let same = before.to_vec();
         match step {
             Step::OpenSnapshots => {
-                (self.snapshots, self.newest, self.journal) = (None, None, None);
+                self.snapshots = None;
+                self.newest = None;
+                self.journal = None;
                 self.done = None;
                 let opened = open_snapshots(self.snapshots_disk.clone()).map(|(opened, found)| {
                     assert!(found.damaged.is_empty(), "{:?}", found.damaged);
-                    (self.snapshots, self.newest) = (Some(opened), found.newest);
+                    self.snapshots = Some(opened);
+                    self.newest = found.newest;
                 });
                 (opened.map_err(|error| error.to_string()), same)
             }
@@ -610,7 +614,8 @@ fn cut_a_write_over_stale_batches(block_bytes: u64) {
     let after = disk.read(&name).expect("in-memory I/O");
     assert_eq!(before.len(), after.len(), "what is reserved does not grow");
     let changed: Vec<usize> = (0..before.len()).filter(|&at| before[at] != after[at]).collect();
-    let (first, last) = (changed[0], changed[changed.len() - 1]);
+    let first = changed[0];
+    let last = changed[changed.len() - 1];
     assert!(before[last + 1..].iter().any(|&byte| byte != 0), "it has been used before");
     let mut is_complete = false;
     for cut in first..=last {
@@ -675,10 +680,12 @@ impl Busy {
 #[test]
 fn a_busy_journal_with_plenty_of_space_only_overwrites() {
     let mut busy = Busy::new();
-    let (bytes, segment) = (busy.bytes(), busy.journal.segment());
+    let bytes = busy.bytes();
+    let segment = busy.journal.segment();
     let mut written = 0;
     while busy.journal.segment() < segment + 20 {
-        let (before, segment) = (busy.disk.operations(), busy.journal.segment());
+        let before = busy.disk.operations();
+        let segment = busy.journal.segment();
         assert_eq!(busy.write(), Reserved::Enough, "all of it was reserved before");
         // A write and a sync; a rename and a sync of the directory.
         let usual = if busy.journal.segment() > segment { 4 } else { 2 };

@@ -303,10 +303,11 @@ fn a_crash_during_recovery_loses_nothing() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn no_failed_operation_and_later_crash_loses_a_write() {
-    let (mut recoveries, whole) = (0_u64, |reserves| {
+    let mut recoveries = 0_u64;
+    let whole = |reserves| {
         let history = run(RecordingDisk::default(), &workload(), nothing_acknowledged(), reserves);
         history.disk.operations()
-    });
+    };
     let with_all = |reserves| (0..whole(reserves)).map(move |failing| (reserves, failing));
     for (reserves, failing) in with_all(false).chain(with_all(true)) {
         let disk = RecordingDisk::default();

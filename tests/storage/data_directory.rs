@@ -98,7 +98,8 @@ fn a_data_directory_belongs_to_one_server() {
     fs::remove_file(path.join("snapshots/x")).expect("the file exists");
     assert!(matches!(init(&path, &expected), Err(DirectoryError::NotEmpty { .. })));
     // Nor is a used journal whose first segment is gone, too.
-    let (first, second) = (path.join("journal/00000001.seg"), path.join("journal/00000002.seg"));
+    let first = path.join("journal/00000001.seg");
+    let second = path.join("journal/00000002.seg");
     fs::rename(first, second).expect("the file exists");
     assert!(matches!(init(&path, &expected), Err(DirectoryError::NotEmpty { .. })));
 }
@@ -115,7 +116,8 @@ fn an_init_interrupted_anywhere_can_be_rerun() {
         journal_id: 0xFEED,
         restored: None,
     };
-    let (root, journal) = (RecordingDisk::default(), RecordingDisk::default());
+    let root = RecordingDisk::default();
+    let journal = RecordingDisk::default();
     write_files(&root, &journal, &identity).expect("no fault is injected");
     let mut states: Vec<(Files, Files)> = Vec::new();
     for operations in 0..=journal.operations() {

@@ -181,7 +181,8 @@ fn no_crash_loses_an_acknowledged_write() {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut choose = move |options: usize| rng.usize(..options);
         let disk = created();
-        let (mut acknowledged, mut incarnation) = (0, 0);
+        let mut acknowledged = 0;
+        let mut incarnation = 0;
         for _ in 0..4 {
             disk.fail_after(Some(choose(30) as u64));
             if let Ok((mut journal, recovered)) = open(&disk) {
@@ -319,7 +320,8 @@ fn craft(disk: &MemoryDisk, payload: &[u8]) {
     use raft_server::internals::storage::journal::batch::{self, HEADER_BYTES, Header};
     let name = segment_name(1);
     let mut bytes = disk.read(&name).expect("in-memory I/O");
-    let (mut at, mut last) = (0, None);
+    let mut at = 0;
+    let mut last = None;
     while let Some(header) = Header::decode(&bytes[at..]) {
         at += header.batch_bytes();
         last = Some(header);
@@ -341,13 +343,18 @@ fn crafted_records_are_refused() {
     let state = |term| {
         Record::HardState(HardState { current_term: Term(term), voted_for: Some(ServerId(1)) })
     };
-    let (gap, zero, far, high) = (at(3, 1), at(0, 1), at(u64::MAX, 1), at(1, 9));
-    let (second, lower) = (at(1, 1), at(2, 0));
+    let gap = at(3, 1);
+    let zero = at(0, 1);
+    let far = at(u64::MAX, 1);
+    let high = at(1, 9);
+    let second = at(1, 1);
+    let lower = at(2, 0);
     let base = |index, term| {
         let last = EntryId::new(Term(term), Index(index));
         Record::Base(SnapshotId { last, timestamp: Timestamp(0) })
     };
-    let (hard_state, last) = (HardState::default(), EntryId::ZERO);
+    let hard_state = HardState::default();
+    let last = EntryId::ZERO;
     let head = Record::Head { incarnation: 0, run_id: 0, hard_state, last };
     for records in [
         vec![Record::Start { incarnation: u64::MAX, run_id: 1 }],
@@ -711,7 +718,8 @@ fn writes_are_padded_to_blocks_within_reserved_space() {
         },
     );
     disk.left_bytes.set(0);
-    let (mut filled, mut at_the_end) = (0, 0);
+    let mut filled = 0;
+    let mut at_the_end = 0;
     for index in 1.. {
         match journal.append_and_sync(&write(1, index..=index)) {
             Ok(()) => {}

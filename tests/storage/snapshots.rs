@@ -260,10 +260,11 @@ fn a_removed_snapshot_stays_whole_for_its_readers_and_its_other_names() {
     let disk = RealDisk::open(directory.path()).expect("it exists");
     let (snapshots, _) = Snapshots::open(disk, options).expect("it is empty");
     let taken = |index| take(&snapshots, id(index, 1)).expect("no fault is injected");
-    let (old, new) = (taken(5), taken(9));
+    let old = taken(5);
+    let new = taken(9);
     let path = directory.path().join(snapshot::file_name(old.id().last));
-    let (bytes, elsewhere) =
-        (std::fs::read(&path).expect("a file"), tempfile::tempdir().expect("a directory"));
+    let bytes = std::fs::read(&path).expect("a file");
+    let elsewhere = tempfile::tempdir().expect("a directory");
     let link = elsewhere.path().join("kept.snap");
     std::fs::hard_link(&path, &link).expect("one file system");
     assert_eq!(snapshots.keep_only(&new).expect("no fault is injected"), 1);
@@ -365,7 +366,8 @@ fn a_failed_snapshot_changes_nothing_and_the_next_succeeds() {
     };
     let disk = RecordingDisk::default();
     let snapshots = begin(&disk);
-    let (first, before) = (disk.operations(), disk.files());
+    let first = disk.operations();
+    let before = disk.files();
     take(&snapshots, id(9, 2)).expect("no fault is injected");
     for failing in first..disk.operations() {
         let disk = RecordingDisk::default();
@@ -452,7 +454,8 @@ fn the_item_size_limit_is_exact() {
 
 /// A file of arbitrary frames with valid checksums (S98).
 fn crafted(frames: &[(Kind, Vec<u8>)]) -> Vec<u8> {
-    let (mut bytes, mut crc) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut crc = 0;
     for (kind, payload) in frames {
         let mut frame = vec![0; format::FRAME_HEAD_BYTES];
         frame.extend(payload);

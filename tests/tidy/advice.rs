@@ -95,7 +95,8 @@ fn every_recommended_command_is_parsed_and_has_a_test() {
     }
     assert!(found.contains_key("serve --bootstrap") && found.contains_key("RAFT ADD"));
 
-    let (table, mut violations) = (read("tests/tidy/advice.txt"), Vec::new());
+    let table = read("tests/tidy/advice.txt");
+    let mut violations = Vec::new();
     let rows = BTreeMap::from_iter(table.lines().filter_map(|line| line.split_once(": ")));
     for (command, file) in &found {
         let program = command.split(' ').next().unwrap_or_default();

@@ -112,8 +112,8 @@ fn with_fields_as_imports(code: &str, features: &[String]) -> String {
 }
 
 fn code_of(module: &str) -> Vec<(PathBuf, String)> {
-    let (files, features) =
-        (shipped_code(&format!("src/{}", module.replace("::", "/"))), folders("ext"));
+    let files = shipped_code(&format!("src/{}", module.replace("::", "/")));
+    let features = folders("ext");
     files.into_iter().map(|(file, code)| (file, with_fields_as_imports(&code, &features))).collect()
 }
 

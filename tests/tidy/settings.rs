@@ -60,7 +60,8 @@ fn the_table_of_settings_has_exactly_the_keys_that_the_parser_accepts() {
 fn the_table_of_settings_states_every_default() {
     let line = |(name, default): (String, Option<String>)| Some(format!("{name} = {}\n", default?));
     let lines: String = documented().into_iter().filter_map(line).collect();
-    let (stated, defaults) = (in_force(&lines), in_force(TLS));
+    let stated = in_force(&lines);
+    let defaults = in_force(TLS);
     let is_wrong = |name: &&String| {
         stated.get(*name) != defaults.get(*name) || !lines.contains(&format!("{name} = "))
     };

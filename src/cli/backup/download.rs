@@ -62,7 +62,8 @@ pub fn download(
     let mut server = Connection::open(address, connector)?;
     let announced = begin(&mut server, address, wanted)?;
     file.clear()?;
-    let (index, count) = (announced.index.to_string(), BACKUP_READ_BYTES_MAX.to_string());
+    let index = announced.index.to_string();
+    let count = BACKUP_READ_BYTES_MAX.to_string();
     let mut offset = 0;
     while offset < announced.bytes {
         let request = ["BACKUP", "READ", &index, &offset.to_string(), &count];

@@ -73,7 +73,8 @@ pub fn run(arguments: &BackupArguments) -> Result<i32, Failure> {
     let ((address, header), bytes) =
         destination::write(to, *force, |spool| download_from_any(&target, spool))?;
     let ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-    let (index, term) = (header.id.last.index.0, header.id.last.term.0);
+    let index = header.id.last.index.0;
+    let term = header.id.last.term.0;
     let Header { cluster_id: cluster, keys, .. } = header;
     let line = if *json {
         let report = Report { file: to, address, cluster, index, term, keys, bytes, ms };

@@ -91,7 +91,8 @@ impl Spool {
     }
 
     fn fill(&self, source: &File, is_known: fn(&Spool) -> bool) -> Result<(), Failure> {
-        let (mut chunk, mut offset_bytes) = (Vec::new(), 0);
+        let mut chunk = Vec::new();
+        let mut offset_bytes = 0;
         loop {
             chunk.clear();
             let read = source.take(CHUNK_BYTES).read_to_end(&mut chunk);

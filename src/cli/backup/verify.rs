@@ -29,7 +29,8 @@ impl<'a> Records<'a> {
 
     fn new(backup: &'a Spool, wants_records: bool) -> Result<Records<'a>, StateFileError> {
         let verifier = Some(Verifier::new(wants_records));
-        let (decoded, libraries) = Default::default();
+        let decoded = Default::default();
+        let libraries = Default::default();
         Ok(Records { reader: backup.reader()?, verifier, decoded, libraries })
     }
 

@@ -258,7 +258,8 @@ fn progress_line(progress: &Progress, options: &BenchOptions) -> String {
         line += &format!(", {failed} failed");
     }
     if let Some(gap) = gap.filter(|_| options.outage) {
-        let (start, length) = (gap.start.as_secs_f64(), gap.length.as_secs_f64() * 1e3);
+        let start = gap.start.as_secs_f64();
+        let length = gap.length.as_secs_f64() * 1e3;
         line += &format!(", no write succeeded for {length:.0} ms from second {start:.3}");
     }
     if let Some(silent) = silent.filter(|_| options.outage) {

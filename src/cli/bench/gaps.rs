@@ -31,7 +31,9 @@ pub struct Gaps {
 impl Gaps {
     pub fn new(now: Instant, threshold: Duration) -> Gaps {
         let longest = Gap { start: Duration::ZERO, length: Duration::ZERO };
-        let (kept, overflow, recent) = (Vec::new(), 0, None);
+        let kept = Vec::new();
+        let overflow = 0;
+        let recent = None;
         Gaps { origin: now, last: now, threshold, longest, kept, overflow, recent }
     }
 

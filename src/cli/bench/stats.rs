@@ -223,7 +223,8 @@ mod tests {
         stats.finish(start + ms(176), 3);
         assert_eq!(stats.unfinished, 3);
         let times = |gap: &Gap| (gap.start.as_millis(), gap.length.as_millis());
-        let (over_threshold, more) = (&stats.gaps.kept, stats.gaps.overflow);
+        let over_threshold = &stats.gaps.kept;
+        let more = stats.gaps.overflow;
         assert_eq!(
             over_threshold.iter().map(times).collect::<Vec<_>>(),
             [(0, 30), (32, 100), (136, 40)]
@@ -240,7 +241,8 @@ mod tests {
             stats.record(&request, Outcome::Done, start + ms(20 * number));
         }
         stats.finish(start + ms(20 * (GAPS_KEPT as u64 + 5) + 21), 0);
-        let (over_threshold, more) = (&stats.gaps.kept, stats.gaps.overflow);
+        let over_threshold = &stats.gaps.kept;
+        let more = stats.gaps.overflow;
         assert_eq!((over_threshold.len(), more), (GAPS_KEPT, 6));
         assert_eq!(stats.gaps.longest.length, ms(21));
     }

@@ -42,7 +42,9 @@ pub struct Targets {
 impl Targets {
     /// Resolves the addresses, and checks that at least one accepts connections.
     pub fn resolve(names: &[String], connector: &Connector, to: To) -> Result<Targets, BenchError> {
-        let (mut all, mut is_any_reachable, mut reason) = (Vec::new(), false, String::new());
+        let mut all = Vec::new();
+        let mut is_any_reachable = false;
+        let mut reason = String::new();
         for name in names {
             let resolved = name.to_socket_addrs().map_err(|error| BenchError::Address {
                 address: name.clone(),

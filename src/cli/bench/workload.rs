@@ -124,7 +124,8 @@ impl Workload {
         self.key.extend_from_slice(&self.key_prefix);
         let is_hash = self.commands == Commands::Hash;
         push_decimal(&mut self.key, if is_hash { number / FIELDS_PER_HASH } else { number });
-        let (key, mut digits) = (&self.key[..], itoa::Buffer::new());
+        let key = &self.key[..];
+        let mut digits = itoa::Buffer::new();
         let words: &[&[u8]] = match (self.commands, is_read) {
             (Commands::Set, false) => &[b"SET", key],
             (Commands::Set, true) => &[b"GET", key],
@@ -274,7 +275,8 @@ mod tests {
     #[test]
     fn the_budget_and_the_read_percentage_are_respected() {
         let mut workload = Workload { budget: 10_000, ..Workload::new(Protocol::Line, 7, 20, 30) };
-        let (mut output, now) = (Vec::new(), Instant::now());
+        let mut output = Vec::new();
+        let now = Instant::now();
         let mut reads = 0;
         while let Some(request) = workload.next_request(now, false, &mut output) {
             assert!(request.key < 7);
@@ -288,7 +290,8 @@ mod tests {
     fn a_sequential_workload_covers_every_key() {
         let mut workload =
             Workload { budget: 50, sequential: true, ..Workload::new(Protocol::Line, 50, 4, 0) };
-        let (mut output, now) = (Vec::new(), Instant::now());
+        let mut output = Vec::new();
+        let now = Instant::now();
         let keys: Vec<u64> = std::iter::from_fn(|| workload.next_request(now, false, &mut output))
             .map(|r| r.key)
             .collect();

@@ -56,7 +56,8 @@ impl Ca {
 /// Writes a new CA. The certificates of an earlier one would become useless, so with any of them
 /// present, `renews_all_servers` must hold.
 pub fn create(layout: &Layout, days: u16, renews_all_servers: bool) -> Result<(), Failure> {
-    let (ca_file, ca_key) = (layout.ca_file.display(), layout.ca_key.display());
+    let ca_file = layout.ca_file.display();
+    let ca_key = layout.ca_key.display();
     if files::exists(&layout.ca_key) {
         let text = format!("{ca_key} exists, but not {ca_file}: restore it, or move the key away");
         return Err(Failure::new(CONFIG, text));

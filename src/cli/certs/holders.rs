@@ -45,7 +45,8 @@ pub fn issue(holder: &Holder, ca: &Ca, days: u16) -> Result<(), Failure> {
     verify_as_client(std::slice::from_ref(&new), roots).map_err(failed)?;
     let key = TempFile::private(key_file, &issued.key)?;
     temp_file::publish([key, TempFile::public(cert_file, &issued.certificate)?])?;
-    let (cert_file, key_file) = (cert_file.display(), key_file.display());
+    let cert_file = cert_file.display();
+    let key_file = key_file.display();
     output::confirm(&format!("wrote {cert_file} and {key_file}: {}", describe(role, &new)));
     Ok(())
 }

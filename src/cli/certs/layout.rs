@@ -51,8 +51,9 @@ pub enum Role {
 impl Layout {
     pub fn new(file: &ClusterConfig, arguments: &CertsArguments) -> Result<Layout, Failure> {
         let ids: BTreeSet<u32> = arguments.id.iter().map(|id| place(*id)).collect();
-        let (mut holders, mut other_files, mut ca_files) =
-            (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut holders = Vec::new();
+        let mut other_files = Vec::new();
+        let mut ca_files = BTreeSet::new();
         let listed = file.servers.iter().map(|server| (server.id, Some(server)));
         let unlisted = (1..=PLACE_MAX).filter(|id| file.servers.iter().all(|it| it.id != *id));
         for (id, server) in listed.chain(unlisted.map(|id| (id, None))) {
@@ -185,8 +186,8 @@ impl Role {
             hosts.extend((!is_any).then_some(host));
             hosts.extend(LOOPBACK.iter().filter(|_| is_local).map(|host| host.to_string()));
         }
-        let (name, host) =
-            (PeerName::new(&file.cluster.id, server.id), client::host(&server.peer).into());
+        let name = PeerName::new(&file.cluster.id, server.id);
+        let host = client::host(&server.peer).into();
         Ok(Role::Server { name, host, hosts: merge(&hosts, further) })
     }
 

@@ -43,7 +43,8 @@ struct Rotation<'a> {
 }
 
 pub fn run(step: Step, layout: &Layout, days: u16) -> Result<(), Failure> {
-    let (new_key, old_file) = (layout.beside_ca("-new.key"), layout.beside_ca("-old.pem"));
+    let new_key = layout.beside_ca("-new.key");
+    let old_file = layout.beside_ca("-old.pem");
     let rotation = Rotation { layout, new_key, old_file, clients: layout.existing_clients() };
     match step {
         Step::Add => rotation.add(days),
@@ -73,7 +74,8 @@ impl Rotation<'_> {
             ])?;
         }
         let new = authority::describe(&Ca::open(self.layout, &self.new_key)?.certificate);
-        let (ca_file, new_key) = (ca_file.display(), self.new_key.display());
+        let ca_file = ca_file.display();
+        let new_key = self.new_key.display();
         output::confirm(&format!("{ca_file} also trusts {new}; its key is {new_key}"));
         output::confirm(&format!(
             "Copy {ca_file} to every server and client.\n\

@@ -140,8 +140,10 @@ impl Servers {
         }
         server.is_querying = true;
         let connection = server.link.take().map(|link| link.connection);
-        let (address, connector) = (server.address.clone(), self.connector.clone());
-        let (query, answers) = (self.query, self.answers.0.clone());
+        let address = server.address.clone();
+        let connector = self.connector.clone();
+        let query = self.query;
+        let answers = self.answers.0.clone();
         thread::spawn(move || {
             let connection = connection.map_or_else(|| Connection::open(&address, &connector), Ok);
             let is_listening = connection.is_ok();
@@ -168,7 +170,9 @@ impl Server {
     }
 
     fn record(&mut self, answer: Answer) {
-        (self.is_querying, self.is_known, self.is_listening) = (false, true, answer.is_listening);
+        self.is_querying = false;
+        self.is_known = true;
+        self.is_listening = answer.is_listening;
         (self.link, self.error) = match answer.link {
             Ok(link) => {
                 self.cluster.clone_from(&link.report.cluster);

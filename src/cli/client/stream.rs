@@ -150,8 +150,9 @@ impl<S: Read + Write> Stream<S> {
         match auth.reply.split(|byte| b"\r\n".contains(byte)).next().unwrap_or_default() {
             b"+OK" => Ok(()),
             reply if auth.is_probe && reply.starts_with(b"-NOAUTH") => {
-                (auth.is_probe, auth.unsent, auth.reply) =
-                    (false, auth.login.request(), Vec::new());
+                auth.is_probe = false;
+                auth.unsent = auth.login.request();
+                auth.reply = Vec::new();
                 self.exchange(auth)
             }
             reply if auth.is_probe && (reply == b"+PONG" || reply.starts_with(b"-NOPERM")) => {

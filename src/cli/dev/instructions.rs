@@ -36,7 +36,8 @@ pub fn text(cluster: &Cluster, processes: &[(u16, u32)], access: Access) -> Stri
         text += "Inject a fault, then send WHY to a server (see HELP FAULT):\n";
         text += "  FAULT PARTITION 1\n  FAULT HEAL\n";
     }
-    let (binary, file) = (shell_word(&cluster.binary), shell_word(&cluster.file()));
+    let binary = shell_word(&cluster.binary);
+    let file = shell_word(&cluster.file());
     text += &format!("Find the leader:  {binary} status --config {file}\n");
     if cluster.has_sentinel {
         let ports = cluster.ids().filter_map(|id| cluster.sentinel_port(id));
@@ -78,15 +79,19 @@ pub fn serve_command(cluster: &Cluster, id: u16) -> String {
 /// The user's shell reads the password file, so that the password is never shown.
 fn secure_clients(cluster: &Cluster) -> String {
     let tls = |name: &str| shell_word(&cluster.directory.join("tls").join(name));
-    let (password, ca) = (shell_word(&files::password(cluster)), tls("ca.pem"));
+    let password = shell_word(&files::password(cluster));
+    let ca = tls("ca.pem");
     let identity = |dashes: &str| match cluster.needs_client_certificate {
         true => {
-            let (certificate, key) = (tls("client-default.pem"), tls("client-default.key"));
+            let certificate = tls("client-default.pem");
+            let key = tls("client-default.key");
             format!(" {dashes}cert {certificate} {dashes}key {key}")
         }
         false => String::new(),
     };
-    let (for_redis, for_openssl, port) = (identity("--"), identity("-"), cluster.client_port(1));
+    let for_redis = identity("--");
+    let for_openssl = identity("-");
+    let port = cluster.client_port(1);
     format!(
         "It needs TLS, and the password of the user default. Connect with one of:\n  \
          REDISCLI_AUTH=\"$(cat {password})\" redis-cli --tls --cacert {ca}{for_redis} -p {port}\n  \

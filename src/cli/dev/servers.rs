@@ -34,7 +34,8 @@ pub struct Servers<'a> {
 
 impl<'a> Servers<'a> {
     pub fn start(cluster: &'a Cluster, console: &'a Console) -> Result<Servers<'a>, Failure> {
-        let (running, log_readers) = Default::default();
+        let running = Default::default();
+        let log_readers = Default::default();
         // The lines about the start would bury the instructions, unless the user wants to see them.
         let shows_routine = Arc::new(AtomicBool::new(std::env::var_os("RUST_LOG").is_some()));
         let mut servers = Servers { cluster, console, running, log_readers, shows_routine };
@@ -48,7 +49,8 @@ impl<'a> Servers<'a> {
     fn start_one(&mut self, id: u16) -> io::Result<()> {
         let log = File::options().append(true).create(true).open(files::log(self.cluster, id))?;
         let mut server = self.cluster.server_command("serve", id).stderr(Stdio::piped()).spawn()?;
-        let (lines, console) = (server.stderr.take().expect("it is piped"), self.console.clone());
+        let lines = server.stderr.take().expect("it is piped");
+        let console = self.console.clone();
         self.running.insert(id, server);
         let shows_routine = Arc::clone(&self.shows_routine);
         let reader = move || copy(id, lines, log, &console, &shows_routine);

@@ -32,7 +32,8 @@ pub fn text(arguments: &SystemdArguments) -> Result<String, Failure> {
     let binary = arguments.binary.clone().map_or_else(env::current_exe, Ok).map_err(|error| {
         Failure::new(FAILED, format!("cannot find this binary: {error}; use --binary"))
     })?;
-    let (binary, config) = (word(&binary)?, word(&arguments.config)?);
+    let binary = word(&binary)?;
+    let config = word(&arguments.config)?;
     let id = arguments.id.map(|id| format!(" --id {id}")).unwrap_or_default();
     let command = format!("{binary} serve --bootstrap --config {config}{id}");
     let values = [("command", command.as_str()), ("user", &arguments.user)];

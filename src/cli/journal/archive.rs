@@ -51,7 +51,8 @@ pub fn run(
             history.verify();
             continue;
         };
-        let (cluster, end) = (history.cluster_id.clone(), history.end);
+        let cluster = history.cluster_id.clone();
+        let end = history.end;
         if has_headings {
             writeln!(output, "the log of cluster {cluster} that ends at {end}:")?;
         }

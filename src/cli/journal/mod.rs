@@ -149,7 +149,8 @@ fn inspect(
     };
     if let Some((file, evidence)) = directory::read_rollback(directory).map_err(failure)? {
         let reason = format!("{} exists, because {evidence}", file.display());
-        (verdict, code) = (Verdict::Refuses { reason, file: None, offset_bytes: None }, DAMAGED);
+        verdict = Verdict::Refuses { reason, file: None, offset_bytes: None };
+        code = DAMAGED;
     }
     // Startup checks the directory before the journal, so that error takes precedence.
     if let Some(error) = directory_error.or(short_log) {

@@ -137,11 +137,14 @@ impl Printer {
             Payload::Membership(members) => (Some(format!("members {members}")), None),
             Payload::Command(command) => (Some(render_with(command, describe)), Some(command)),
         };
-        let (index, term, version) = (entry.id.index.0, entry.id.term.0, position.version());
-        let (time, committed) =
-            (format_unix_ms(position.unix_ms()), entry.id.index <= log.committed);
+        let index = entry.id.index.0;
+        let term = entry.id.term.0;
+        let version = position.version();
+        let time = format_unix_ms(position.unix_ms());
+        let committed = entry.id.index <= log.committed;
         if self.is_json {
-            let (record, cluster) = ("entry", log.cluster);
+            let record = "entry";
+            let cluster = log.cluster;
             let user = request.and_then(|it| log.authors.name(it));
             let line =
                 Line { record, cluster, index, term, version, time, committed, command, user };

@@ -48,12 +48,14 @@ pub struct Client {
 
 impl Client {
     pub fn new(members: &Arc<Members>, attempt_timeout: Duration) -> Client {
-        let (members, server) = (Arc::clone(members), members.given[0].clone());
+        let server = members.given[0].clone();
+        let members = Arc::clone(members);
         Client { members, attempt_timeout, server, connection: None, failovers: 0 }
     }
 
     pub fn call(&mut self, words: &[&str], timeout: Duration) -> Result<Answer, Failure> {
-        let (start, (sender, results)) = (uptime(), channel());
+        let start = uptime();
+        let (sender, results) = channel();
         let mut next_attempt_at = HashMap::new();
         let mut last_error = String::new();
         while uptime() - start < timeout {
@@ -64,7 +66,8 @@ impl Client {
             }
             match results.recv_timeout(self.attempt_timeout) {
                 Ok((server, Ok((connection, answer)))) => {
-                    (self.server, self.connection) = (server, Some(connection));
+                    self.server = server;
+                    self.connection = Some(connection);
                     return Ok(answer);
                 }
                 Ok((server, Err(error))) => {
@@ -81,13 +84,15 @@ impl Client {
             self.failovers += 1;
             self.server = self.members.after(&self.server);
         }
-        let (name, seconds) = (words[0], timeout.as_secs());
+        let name = words[0];
+        let seconds = timeout.as_secs();
         Err(Failure::new(FAILED, format!("{name} got no result within {seconds} s{last_error}")))
     }
 
     fn start_attempt(&mut self, words: &[&str], results: Sender<Attempt>) {
         let words: Vec<String> = words.iter().map(ToString::to_string).collect();
-        let (server, connection) = (self.server.clone(), self.connection.take());
+        let server = self.server.clone();
+        let connection = self.connection.take();
         let members = Arc::clone(&self.members);
         thread::spawn(move || {
             let connection = connection.map_or_else(|| members.connect(&server), Ok);

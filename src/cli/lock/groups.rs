@@ -55,7 +55,8 @@ impl Groups {
 
     /// Adds the groups that descendants have created. It reads the whole process table.
     pub fn discover(&mut self) {
-        let (mut candidates, mut parents) = (processes(), HashSet::from([self.supervisor]));
+        let mut candidates = processes();
+        let mut parents = HashSet::from([self.supervisor]);
         candidates.retain(|it| !self.excluded.contains(&it.group));
         while let Some(position) = candidates
             .iter()

@@ -57,7 +57,9 @@ impl Holder {
 
     /// Returns the token, or `None` if the lease has ended, as it does during a long pause.
     fn acquire(&mut self, lease: &str) -> Result<Option<i64>, Failure> {
-        let (name, value, mut waiting) = (self.name.clone(), self.value.clone(), None::<Waiting>);
+        let name = self.name.clone();
+        let value = self.value.clone();
+        let mut waiting = None::<Waiting>;
         let lock = ["LOCK", &name, &value, "LEASE", lease];
         loop {
             let timeout = self.wait_until.saturating_sub(uptime()).max(CLUSTER_TIMEOUT);

@@ -32,7 +32,8 @@ impl Members {
         let Target { addresses: mut given, connector, .. } = target;
         let mut seen = HashSet::new();
         given.retain(|it| seen.insert(it.clone()));
-        let (cluster, learned) = Default::default();
+        let cluster = Default::default();
+        let learned = Default::default();
         let members = Arc::new(Members { given, connector, cluster, learned });
         let shared = Arc::clone(&members);
         thread::spawn(move || shared.run());

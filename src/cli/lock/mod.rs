@@ -148,7 +148,8 @@ enum Event {
 
 pub fn run(arguments: &LockArguments) -> Result<i32, Failure> {
     let target = arguments.connection.target(&arguments.server, "--server")?;
-    let (timing, (sender, events)) = (Timing::of(arguments.ttl), channel());
+    let timing = Timing::of(arguments.ttl);
+    let (sender, events) = channel();
     let watchdog = Watchdog::start().map_err(failed("supervise a command"))?;
     job::report_signals(sender.clone()).map_err(failed("supervise a command"))?;
     let members = Members::follow(target);

@@ -42,8 +42,8 @@ impl Supervisor {
         if result.is_ok() {
             self.job.exclude_daemons();
         }
-        let (daemons, unfinished) =
-            (self.job.groups.describe_daemons(), self.job.groups.ids.clone());
+        let daemons = self.job.groups.describe_daemons();
+        let unfinished = self.job.groups.ids.clone();
         self.job.stop(self.grace);
         let code = result?;
         if !daemons.is_empty() {
@@ -72,7 +72,8 @@ impl Supervisor {
                 break code;
             }
         };
-        let (exited_at, mut is_silent) = (uptime(), true);
+        let exited_at = uptime();
+        let mut is_silent = true;
         while !self.job.has_ended() && uptime() < exited_at + linger.max(LINGER_MIN) {
             if is_silent && uptime() >= exited_at + SILENT_LINGER {
                 is_silent = false;

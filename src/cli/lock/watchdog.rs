@@ -81,7 +81,8 @@ pub fn run() -> i32 {
         match orders.recv_timeout(CLOCK_CHECK_INTERVAL) {
             Ok((Groups { only_session, .. }, later)) => {
                 // The parent looks for new groups less often, so its list would be the older one.
-                (deadline, groups.only_session) = (later, only_session);
+                deadline = later;
+                groups.only_session = only_session;
                 groups.discover();
             }
             Err(RecvTimeoutError::Timeout) if uptime() < deadline => {}

@@ -51,7 +51,8 @@ impl AddressArguments {
 }
 
 pub fn of_member(member: &MemberReport) -> Option<Addresses> {
-    let (client, peer) = (member.client.clone()?, member.peer.clone()?);
+    let client = member.client.clone()?;
+    let peer = member.peer.clone()?;
     Some(Addresses { client, peer, http: member.http.clone() })
 }
 

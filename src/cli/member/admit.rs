@@ -62,7 +62,9 @@ fn check_same(
     is_read_replica: bool,
     given: &AddressArguments,
 ) -> Result<(), String> {
-    let (id, place, current) = (member.id, member.place, addresses::of_member(member));
+    let id = member.id;
+    let place = member.place;
+    let current = addresses::of_member(member);
     let problem = match (member.read_replica, is_read_replica) {
         _ if given.or(current.clone()).ok() != current => format!(
             "at other addresses: use `member update {place}` to move it, or `member replace \
@@ -102,7 +104,8 @@ pub fn replace(
     given: &AddressArguments,
 ) -> Result<String, Failure> {
     let mut view = context.cluster.view()?;
-    let (place, listed) = (name.place(), context.block(name.place()));
+    let place = name.place();
+    let listed = context.block(name.place());
     if let Some(next) = name.successor(&view.report) {
         return arrival::wait(context, next.id);
     }

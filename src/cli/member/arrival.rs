@@ -17,8 +17,11 @@ pub const APPEARANCE: Duration = Duration::from_secs(4);
 /// Waits until the server is a voter, or until a read replica has caught up, and returns the text
 /// to print. It may stop early if the server is not running or cannot be reached.
 pub fn wait(context: &mut Context, id: u32) -> Result<String, Failure> {
-    let (start, mut has_appeared, mut promoted_at) = (Instant::now(), false, None);
-    let (mut unreachable_since, mut earlier_commit) = (None, None);
+    let start = Instant::now();
+    let mut has_appeared = false;
+    let mut promoted_at = None;
+    let mut unreachable_since = None;
+    let mut earlier_commit = None;
     loop {
         let report = context.cluster.view()?.report;
         let Some(member) = report.member(id) else {

@@ -91,7 +91,8 @@ impl Cluster {
             Some((server, Link { report, asked_at, .. })) => {
                 if let Some((other, _)) = leaders().find(|it| it.1.report.cluster != report.cluster)
                 {
-                    let (one, other) = (&server.address, &other.address);
+                    let one = &server.address;
+                    let other = &other.address;
                     let why = format!("{one} and {other} lead different clusters: use --server");
                     return Err(self.refusal(&why));
                 }
@@ -236,7 +237,8 @@ impl Cluster {
         }
         let (follower, _) =
             self.links().find(|(it, link)| !it.is_remote && link.report.leader.is_some())?;
-        let (address, asked_at) = (follower.address.clone(), Instant::now());
+        let address = follower.address.clone();
+        let asked_at = Instant::now();
         let server = self.servers.all.iter_mut().find(|server| server.address == address)?;
         match server.link.as_mut()?.connection.call(&["RAFT", "MEMBERS", "RELAY"], REQUEST_TIMEOUT)
         {

@@ -221,7 +221,8 @@ impl Context {
         if self.file.is_none()
             && let Some(path) = connection.config_path()?
         {
-            let (file, report) = (ClusterConfig::load(&path)?, self.cluster.view()?.report);
+            let file = ClusterConfig::load(&path)?;
+            let report = self.cluster.view()?.report;
             self.file =
                 Some(file).filter(|it| it.cluster.id == configured_cluster(&report.cluster));
         }

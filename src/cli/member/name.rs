@@ -29,7 +29,8 @@ impl Name {
     pub fn find(self, report: &MembersReport) -> Result<&MemberReport, Failure> {
         let found = if self.is_exact { report.member(self.id) } else { report.occupant(self.id) };
         found.ok_or_else(|| {
-            let (id, all) = (self.id, names(report.members.iter()));
+            let id = self.id;
+            let all = names(report.members.iter());
             Failure::new(FALSE, format!("there is no member {id}; the members are {all}"))
         })
     }

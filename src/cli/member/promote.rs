@@ -11,7 +11,8 @@ use crate::cli::exit::Failure;
 pub fn run(context: &mut Context, name: Name) -> Result<String, Failure> {
     let view = context.cluster.view()?;
     let member = name.find(&view.report)?;
-    let (id, was_voter) = (member.id, member.state == MemberState::Voter);
+    let id = member.id;
+    let was_voter = member.state == MemberState::Voter;
     if context.wait == Wait::No {
         return Err(Failure::usage("a promotion ends with its command, so omit --no-wait"));
     }

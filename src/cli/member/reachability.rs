@@ -30,7 +30,8 @@ fn loopback_ip(address: &str) -> Option<IpAddr> {
 
 /// What the leader reports, if it cannot connect to the member.
 pub fn problem(member: &MemberReport) -> Option<String> {
-    let (id, error) = (member.id, member.dial_error.as_ref()?);
+    let id = member.id;
+    let error = member.dial_error.as_ref()?;
     let peer = member.peer.as_deref().unwrap_or("its peer address");
     let text = format!("the leader cannot reach n{id} at {peer}: {error}");
     Some(text.replace(char::is_control, " "))
@@ -50,7 +51,8 @@ pub fn client_warning(member: &MemberReport, connector: &Connector) -> Option<St
 /// What to do about a running server that the leader cannot reach.
 pub fn advice(member: &MemberReport) -> String {
     let port = member.peer.as_ref().and_then(|it| it.rsplit(':').next()?.parse::<u16>().ok());
-    let (port, place) = (port.map_or("PORT".to_owned(), |it| it.to_string()), member.place);
+    let port = port.map_or("PORT".to_owned(), |it| it.to_string());
+    let place = member.place;
     format!(
         "If its name resolves to loopback on its own host, restart it with `--peer-listen \
          0.0.0.0:{port}`, and likewise --client-listen. Otherwise check the name and the firewall, \

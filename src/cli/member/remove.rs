@@ -30,7 +30,8 @@ pub fn run(context: &mut Context, name: Name) -> Result<String, Failure> {
     loop {
         let progress = match view.report.member(id) {
             None => {
-                let (term, last_index) = (view.report.term, view.report.last_index);
+                let term = view.report.term;
+                let last_index = view.report.last_index;
                 let (_, index) = *removed_at.get_or_insert((term, last_index));
                 if view.report.commit >= index {
                     let voters = names(view.report.voters());
@@ -89,7 +90,8 @@ fn is_safe(view: &View, member: &MemberReport) -> Result<bool, String> {
     if member.state != MemberState::Voter {
         return Ok(true);
     }
-    let (id, others) = (member.id, view.report.voters().count() - 1);
+    let id = member.id;
+    let others = view.report.voters().count() - 1;
     if others == 0 {
         return Err(format!("n{id} is the last voter, and cannot be removed"));
     }

@@ -24,7 +24,8 @@ pub fn run(cluster: &mut Cluster, to: Option<Name>, waits: bool) -> Result<Strin
     if to == Some(first) {
         return Ok(format!("n{first} is already the leader"));
     }
-    let (mut attempts, mut retry_at) = (0, Instant::now());
+    let mut attempts = 0;
+    let mut retry_at = Instant::now();
     let mut progress = "checking which servers respond".to_owned();
     while to.map_or(view.report.server == first, |to| view.report.server != to) {
         if Instant::now() >= retry_at
@@ -50,7 +51,8 @@ pub fn run(cluster: &mut Cluster, to: Option<Name>, waits: bool) -> Result<Strin
         cluster.wait(&progress)?;
         view = cluster.view()?;
     }
-    let (leader, term) = (view.report.server, view.report.term);
+    let leader = view.report.server;
+    let term = view.report.term;
     Ok(format!("n{leader} is the leader in term {term}, instead of n{first}"))
 }
 

@@ -14,7 +14,8 @@ pub fn run(context: &mut Context, name: Name, given: &AddressArguments) -> Resul
     let listed = given.is_empty().then(|| given.or(context.block(name.place()))).transpose()?;
     let mut view = context.cluster.view()?;
     let member = name.find(&view.report)?;
-    let (id, old) = (member.id, addresses::of_member(member));
+    let id = member.id;
+    let old = addresses::of_member(member);
     let new = given.or(listed.or(old.clone()))?;
     let is_moving = old.as_ref().is_none_or(|old| old.peer != new.peer);
     let cluster = &mut context.cluster;
@@ -43,7 +44,8 @@ pub fn run(context: &mut Context, name: Name, given: &AddressArguments) -> Resul
 
 /// Whether a majority is known to remain while the member cannot be reached.
 fn is_safe(view: &View, member: &MemberReport) -> Result<bool, String> {
-    let (id, voters) = (member.id, view.report.voters().count());
+    let id = member.id;
+    let voters = view.report.voters().count();
     if member.state != MemberState::Voter || voters == 1 || view.liveness(member) == Liveness::Down
     {
         return Ok(true);

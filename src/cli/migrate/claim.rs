@@ -50,7 +50,8 @@ impl Claims {
     pub fn add_remainders(&mut self, value: &Value) -> Result<(), Failure> {
         let Value::ExpiringHash(_) = value else { return Ok(()) };
         let expiring = fields::of(value).filter_map(|it| Some((it.2?, hash_field(it))));
-        let (mut expiring, whole) = (Vec::from_iter(expiring), hash(value));
+        let mut expiring = Vec::from_iter(expiring);
+        let whole = hash(value);
         expiring.sort_unstable();
         let mut remainder = whole;
         for together in expiring.chunk_by(|one, other| one.0 == other.0) {

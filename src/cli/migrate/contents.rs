@@ -153,7 +153,8 @@ pub mod tests {
 
     /// It has one of everything.
     pub fn stream() -> Stream {
-        let (id, name) = (StreamId { ms: 5, sequence: 1 }, b"\xffana".to_vec());
+        let id = StreamId { ms: 5, sequence: 1 };
+        let name = b"\xffana".to_vec();
         let group = Group {
             name: b"workers".to_vec(),
             last_id: id,
@@ -162,7 +163,8 @@ pub mod tests {
             pending: vec![Pending { id, consumer: name, delivered_ms: 6, deliveries: 2 }],
         };
         let entries = vec![StreamEntry { id, fields: vec![(b"a".to_vec(), b"\xfe".to_vec())] }];
-        let (last_id, groups) = (StreamId { ms: 9, sequence: 0 }, vec![group]);
+        let last_id = StreamId { ms: 9, sequence: 0 };
+        let groups = vec![group];
         Stream { entries, last_id, entries_added: 2, max_deleted_id: last_id, groups }
     }
 

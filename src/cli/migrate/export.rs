@@ -78,7 +78,8 @@ impl ExportArguments {
             let text = "--force and --format are for a file; to overwrite keys, use --replace";
             return Err(Failure::usage(text));
         }
-        let (mut scope, mut report) = (self.scope.scope(url.database)?, Report::default());
+        let mut scope = self.scope.scope(url.database)?;
+        let mut report = Report::default();
         let endpoint = self.redis.endpoint(url)?;
         // A wrong password shows before the download, during which Redis may close an idle link.
         drop(endpoint.connect()?);
@@ -98,7 +99,8 @@ impl ExportArguments {
                  use --force",
             ));
         }
-        let (scope, format) = (self.scope.scope(None)?, self.format_of(path)?);
+        let scope = self.scope.scope(None)?;
+        let format = self.format_of(path)?;
         if format != Format::Json {
             destination::check_not_terminal(path, "RDB")?;
         }

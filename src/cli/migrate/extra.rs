@@ -25,8 +25,8 @@ impl Migration<'_> {
             chunk.dedup();
             chunk.retain(|name| caveats.unread.iter().all(|it| it.database != Some(name.0)));
             for run in chunk.chunk_by(|one, other| one.0 == other.0) {
-                let (database, keys) =
-                    (run[0].0, Vec::from_iter(run.iter().map(|it| it.1.clone())));
+                let database = run[0].0;
+                let keys = Vec::from_iter(run.iter().map(|it| it.1.clone()));
                 for mut keys in batches(&keys) {
                     while !keys.is_empty() {
                         let present = self.target.read(database, keys)?;
@@ -75,7 +75,8 @@ impl Migration<'_> {
         keys: impl Iterator<Item = (&'k Key, Found)>,
         is_source_complete: bool,
     ) -> Result<(), Failure> {
-        let (mut deletions, now_ms) = (Vec::new(), unix_ms());
+        let mut deletions = Vec::new();
+        let now_ms = unix_ms();
         for (key, present) in keys {
             let is_gone = match &present {
                 Found::Absent => true,

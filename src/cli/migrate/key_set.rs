@@ -67,7 +67,8 @@ impl KeySet {
         let record = Record { fingerprint, database, key_bytes: key.len() };
         // Unlike the fingerprint it is not random, so two runs list their keys in the same order.
         let partition = crc32fast::hash(key) as usize % PARTITIONS;
-        let (chunk, mut buffer) = (&mut self.newest[partition], [0; 40]);
+        let chunk = &mut self.newest[partition];
+        let mut buffer = [0; 40];
         chunk.extend_from_slice(postcard::to_slice(&record, &mut buffer).expect("a record fits"));
         chunk.extend_from_slice(key);
         if chunk.len() >= CHUNK_BYTES {
@@ -113,7 +114,8 @@ impl KeySet {
         loop {
             let (previous, mut rest) = postcard::take_from_bytes(&chunk).map_err(malformed)?;
             while !rest.is_empty() {
-                let (record, key);
+                let record;
+                let key;
                 (record, rest) = postcard::take_from_bytes::<Record>(rest).map_err(malformed)?;
                 (key, rest) = rest.split_at(record.key_bytes);
                 visit(record, key)?;
@@ -133,7 +135,9 @@ mod tests {
     fn a_comparison_visits_every_insertion_once() -> Result<(), Failure> {
         // Enough to move to a file, with several chunks in each partition.
         let key = |number: u32| format!("{number:0100}").into_bytes();
-        let (mut set, mut other, mut expected) = (KeySet::default(), KeySet::default(), vec![]);
+        let mut set = KeySet::default();
+        let mut other = KeySet::default();
+        let mut expected = vec![];
         for number in 0..30_000 {
             set.insert(1, &key(number))?;
             other.insert(u64::from(number % 3), &key(number))?;

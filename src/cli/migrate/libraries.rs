@@ -21,7 +21,8 @@ pub fn copy(
         Ok(wanted) => wanted,
         Err(why) => return report.not_copied.push(&Remark::new(&format!("the libraries: {why}"))),
     };
-    let (present, mut problems) = (target.libraries()?.unwrap_or_default(), Vec::new());
+    let present = target.libraries()?.unwrap_or_default();
+    let mut problems = Vec::new();
     for code in &wanted {
         let name = library_name(code).ok();
         let is_taken = name.is_some() && present.iter().any(|it| library_name(it).ok() == name);

@@ -179,7 +179,8 @@ impl<'a> Migration<'a> {
             // The target first: a key that expires in between is then absent from the source.
             let mut present = self.target.read(database, keys)?;
             let mut wanted = read(&keys[..present.len()])?;
-            let (mut changes, now_ms) = (Vec::new(), unix_ms());
+            let mut changes = Vec::new();
+            let now_ms = unix_ms();
             for (wanted, present) in wanted.iter_mut().zip(&mut present) {
                 ignore_expired_fields(wanted, present, is_stored, now_ms);
             }
@@ -345,7 +346,8 @@ impl<'a> Migration<'a> {
         pass.not_copied.chunks().try_for_each(|chunk| report.not_copied.extend(chunk?))?;
         pass.equal.into_iter().for_each(|(kind, keys)| report.count(kind, keys));
         report.not_checked.extend(caveats.doubts)?;
-        (report.extra, report.expired) = (pass.extra, pass.expired);
+        report.extra = pass.extra;
+        report.expired = pass.expired;
         Ok(report)
     }
 }

@@ -75,7 +75,8 @@ impl PastSource {
         let request =
             Request { path, until, assume_committed, cluster, is_replacing: false, options: "" };
         let source = restore::read(request, &|_| Ok(()))?;
-        let (cluster, position) = (&source.header.cluster_id, source.position());
+        let cluster = &source.header.cluster_id;
+        let position = source.position();
         let summary = format!("cluster {cluster} had {} keys at {position}", source.header.keys);
         if source.header.keys == 0 {
             let text = format!("{summary}: give a point before the entry that deleted them");
@@ -89,7 +90,8 @@ impl PastSource {
         let keys_expected = self.state.key_count() as u64;
         let mut records = records.into_iter().peekable();
         while let Some(database) = records.peek().map(|it| it.database) {
-            let (mut keys, mut values) = (Vec::new(), Vec::new());
+            let mut keys = Vec::new();
+            let mut values = Vec::new();
             while let Some(record) = records.next_if(|it| it.database == database) {
                 keys.push(record.key);
                 values.push(Found::Key(Contents::new(record.value, record.expires_at_ms)));
@@ -110,7 +112,9 @@ impl Source for PastSource {
     }
 
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
-        let (mut verifier, mut pending, mut pending_bytes) = (Verifier::new(true), Vec::new(), 0);
+        let mut verifier = Verifier::new(true);
+        let mut pending = Vec::new();
+        let mut pending_bytes = 0;
         snapshot::write(&self.state, &mut |item: &[u8]| {
             let records =
                 verifier.item(item).map_err(|it| Failure::new(DAMAGED, it.to_string()))?;

@@ -27,7 +27,9 @@ impl Progress {
     }
 
     pub fn advance(&mut self, batch: &Batch<'_>) {
-        let (database, expected, verb) = (batch.database, batch.keys_expected, self.verb);
+        let database = batch.database;
+        let expected = batch.keys_expected;
+        let verb = self.verb;
         let keys = self.keys_by_database.entry(database).or_default();
         *keys += batch.keys.len();
         if self.shown_at.elapsed() >= PROGRESS_EVERY {
@@ -164,7 +166,8 @@ impl Report {
     fn summary(&self) -> String {
         let types: String =
             self.types.iter().map(|(it, count)| format!(", {count} {it}")).collect();
-        let (keys, listed) = (self.keys, self.not_copied.len());
+        let keys = self.keys;
+        let listed = self.not_copied.len();
         let mut summary = format!("{keys} keys copied and verified{types}; {listed} not copied");
         let others = [
             (self.extra.len(), "extra"),

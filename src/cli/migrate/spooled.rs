@@ -146,7 +146,8 @@ impl<T: Serialize + DeserializeOwned + Ord> List<T> {
     pub fn chunks(&self) -> impl Iterator<Item = Result<Vec<T>, Failure>> {
         let mut lines = BufReader::new(self.file.cursor()).lines();
         let mut next = move || -> io::Result<Option<Vec<T>>> {
-            let (mut items, mut bytes) = (Vec::new(), 0);
+            let mut items = Vec::new();
+            let mut bytes = 0;
             while bytes < CHUNK_BYTES
                 && let Some(line) = lines.next().transpose()?
             {

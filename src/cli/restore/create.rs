@@ -36,7 +36,8 @@ pub fn create(
         state_hash: header.state_hash,
     };
     let write = |snapshots: RealDisk| -> Result<(), ServeError> {
-        let (cluster, members) = (&expected.cluster_id, expected.membership.clone());
+        let cluster = &expected.cluster_id;
+        let members = expected.membership.clone();
         state_file::save_restored(snapshots, cluster, members, id, state)?;
         Ok(())
     };

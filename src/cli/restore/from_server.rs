@@ -25,7 +25,8 @@ pub fn read(request: Request, check: Check) -> Result<Source, Failure> {
     check(&owner.cluster_id)?;
     files::check_stopped(directory)?;
     if owner.format > DIRECTORY_FORMAT_MAX {
-        let (directory, format) = (directory.display(), owner.format);
+        let directory = directory.display();
+        let format = owner.format;
         let text = format!("{directory} has format {format}, written by a newer version");
         return Err(Failure::new(DAMAGED, text));
     }
@@ -73,7 +74,8 @@ fn cut<'a>(
     snapshot: Source,
     log: StoredLog<'a>,
 ) -> Result<(Source, StoredLog<'a>, Index), Failure> {
-    let (directory, snapshot_id) = (request.path, snapshot.header.id);
+    let directory = request.path;
+    let snapshot_id = snapshot.header.id;
     // A journal that has not lost its first segment yet also reaches the points before a snapshot.
     let whole = match snapshot_id == SnapshotId::NONE {
         true => None,
@@ -111,7 +113,8 @@ fn find(
     committed: Index,
     directory: &Path,
 ) -> Result<Index, Failure> {
-    let (first, end) = (positions[0], positions[positions.len() - 1]);
+    let first = positions[0];
+    let end = positions[positions.len() - 1];
     let refusal = |reason: &str| {
         let last = positions.iter().rfind(|it| it.index() <= committed);
         let range = last.map(|&last| Range { first, last, base: None });

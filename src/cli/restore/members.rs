@@ -28,7 +28,9 @@ pub fn check(
     is_alone: bool,
     is_accepted: bool,
 ) -> Result<(), Failure> {
-    let (file, own, mut blocks) = (config.file.display(), place(config.id), config.blocks());
+    let file = config.file.display();
+    let own = place(config.id);
+    let mut blocks = config.blocks();
     if !blocks.contains_key(&own) {
         let text = format!(
             "server {own} has no [[server]] block in {file}, so it is not in the restored cluster; \

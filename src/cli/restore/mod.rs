@@ -67,8 +67,8 @@ impl RestoreArguments {
     fn repeated_options(&self) -> String {
         let flag = |is_set: bool, text| if is_set { text } else { "" };
         let name = self.name.as_ref().map(|name| format!(" --name={name}")).unwrap_or_default();
-        let (alone, members) =
-            (flag(self.alone, " --alone"), flag(self.new_members, " --new-members"));
+        let alone = flag(self.alone, " --alone");
+        let members = flag(self.new_members, " --new-members");
         [flag(self.replace, " --replace"), alone, &name, members].concat()
     }
 }

@@ -82,7 +82,8 @@ pub fn run(
             && it.restored.as_ref().is_some_and(|origin| is_from_source(origin.state_hash))
     };
     if let Some(earlier) = replacement.unused_identity().filter(is_same) {
-        let (data, cluster) = (config.data.display(), earlier.cluster_id);
+        let data = config.data.display();
+        let cluster = earlier.cluster_id;
         output::confirm(&format!("{data} is already restored, as cluster {cluster}; {next}"));
     } else {
         let last = replace(&mut replacement, &expected, &mut source)?;
@@ -154,8 +155,8 @@ fn check_owner(config: &ServerConfig, source: &Header) -> Result<(), Failure> {
     } else {
         return Ok(());
     };
-    let (directory, advice) =
-        (config.data.clone(), "check --id, --config and the directory's path");
+    let directory = config.data.clone();
+    let advice = "check --id, --config and the directory's path";
     Err(failure(DirectoryError::NotOurs { directory, what, recorded, configured, advice }))
 }
 

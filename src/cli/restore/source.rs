@@ -97,8 +97,10 @@ fn directory_of(file: &Path) -> Option<PathBuf> {
 impl Source {
     /// The state before a log's first entry.
     pub fn empty(cluster_id: &str, membership: Vec<ServerId>) -> Source {
-        let (cluster_id, state) = (cluster_id.to_owned(), StateMachine::default());
-        let (id, state_hash) = (SnapshotId::NONE, state.state_hash());
+        let cluster_id = cluster_id.to_owned();
+        let state = StateMachine::default();
+        let id = SnapshotId::NONE;
+        let state_hash = state.state_hash();
         let header = Header { cluster_id, membership, id, state_hash, keys: 0 };
         Source { header, state, kind: Kind::Directory, command: None }
     }

@@ -81,7 +81,8 @@ impl KeyPrinter {
                     writeln!(output, "  \"{}\" = \"{}\"", name.escape_ascii(), value.escape_ascii())
                 }
                 Element::ExpiringField(name, value, ms) => {
-                    let (name, value) = (name.escape_ascii(), value.escape_ascii());
+                    let name = name.escape_ascii();
+                    let value = value.escape_ascii();
                     writeln!(output, "  \"{name}\" = \"{value}\" deadline_ms={ms}")
                 }
                 Element::Scored(member, score) => {
@@ -110,7 +111,8 @@ impl KeyPrinter {
             true => format!("{{{},{}}}", field("field", name), field("value", value)),
             false => format!("\"{}\" = \"{}\"", name.escape_ascii(), value.escape_ascii()),
         };
-        let (id, pairs) = (entry.id, entry.fields().map(pair).collect::<Vec<_>>());
+        let id = entry.id;
+        let pairs = entry.fields().map(pair).collect::<Vec<_>>();
         match self.json {
             true => {
                 self.print_object(&format!(r#""id":"{id}","fields":[{}]"#, pairs.join(",")), output)

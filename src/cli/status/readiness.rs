@@ -153,7 +153,8 @@ fn find_leader<'a>(
     let first = given[0].status()?;
     for probe in given {
         if !are_of_one_cluster(first, probe.status()?) {
-            let (one, other) = (&given[0].address, &probe.address);
+            let one = &given[0].address;
+            let other = &probe.address;
             return Err(format!("{one} and {other} belong to different clusters"));
         }
     }

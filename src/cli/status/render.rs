@@ -124,7 +124,8 @@ fn version_line(probes: &[Probe]) -> Option<String> {
 /// The budget of an entry, according to the server that has applied most.
 fn budget_line(probes: &[Probe]) -> Option<String> {
     let details = &statuses(probes).max_by_key(|status| status.report.applied)?.details;
-    let (ms, mib) = (details.entry_time_ms?, details.entry_memory_bytes? >> 20);
+    let ms = details.entry_time_ms?;
+    let mib = details.entry_memory_bytes? >> 20;
     let cause = limited_by("the memory", &details.entry_memory_limited_by);
     Some(format!("an entry may take {ms} ms and {mib} MiB{cause}"))
 }

@@ -36,7 +36,9 @@ impl Builder {
     /// Validates and adds the next element, in the order of [`Collection::each_element`].
     pub(in crate::kv) fn push(&mut self, element: Element<'_>) -> Validation {
         use Form::{IntegerSet, PackedHash, PackedSet, PackedSortedSet};
-        let (mut long_name, mut long_value, mut bytes) = (None, None, [0; 8]);
+        let mut long_name = None;
+        let mut long_value = None;
+        let mut bytes = [0; 8];
         let entry = match (self.form, element) {
             (Form::List, Element::Plain(element)) => Entry {
                 order: 0,

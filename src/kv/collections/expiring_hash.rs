@@ -97,7 +97,8 @@ impl<'a> Fields<'a> {
         match collection {
             Collection::Hash(stored) => Some(Fields { stored, expiring: None, expired: 0 }),
             Collection::ExpiringHash(it) => {
-                let (expiring, expired) = (Some((&**it, clock)), it.expired(clock));
+                let expiring = Some((&**it, clock));
+                let expired = it.expired(clock);
                 Some(Fields { stored: &it.fields, expiring, expired })
             }
             _ => None,
@@ -187,7 +188,8 @@ impl FieldsMut<'_> {
         new: Option<StoredDeadline>,
     ) -> bool {
         if let (Collection::Hash(fields), Some(_)) = (&mut *self.collection, new) {
-            let (fields, deadlines) = (std::mem::take(fields), SortedSet::default());
+            let fields = std::mem::take(fields);
+            let deadlines = SortedSet::default();
             let hash = Arc::new(ExpiringHash { fields, deadlines });
             *self.collection = Collection::ExpiringHash(hash);
         }
@@ -204,7 +206,8 @@ impl FieldsMut<'_> {
     /// Removes up to `count_max` fields that have expired. Returns how many.
     pub(in crate::kv) fn remove_expired(&mut self, count_max: usize) -> usize {
         let Collection::ExpiringHash(hash) = self.collection else { return 0 };
-        let (hash, mut removed) = (Arc::make_mut(hash), 0);
+        let hash = Arc::make_mut(hash);
+        let mut removed = 0;
         // The later range goes first, so that the ranks of the other stay valid.
         for (all, due) in hash.ranks(self.clock).into_iter().rev() {
             let ranks = all.start..all.start + due.min(count_max - removed);

@@ -77,7 +77,8 @@ impl Collection {
             each(match self {
                 Collection::Hash(_) => Element::Field(entry.name.get(), entry.value.get()),
                 Collection::ExpiringHash(hash) => {
-                    let (name, value) = (entry.name.get(), entry.value.get());
+                    let name = entry.name.get();
+                    let value = entry.value.get();
                     let expiring = |at| Element::ExpiringField(name, value, u64::from(at));
                     hash.deadline(name).map_or(Element::Field(name, value), expiring)
                 }
@@ -97,7 +98,8 @@ impl Collection {
         if form == Form::List {
             return self.hash_with(list_sum(self.entries().map(|it| digest(it.name.get()))));
         }
-        let (mut sum, mut previous) = (Sum::default(), None);
+        let mut sum = Sum::default();
+        let mut previous = None;
         if let Collection::ExpiringHash(hash) = self {
             let deadlines = hash.deadlines.entries(0..hash.deadlines.len());
             let hash_of = |it: Entry<'_>| pair_hash(digest(it.name.get()), digest(it.value.get()));

@@ -87,7 +87,8 @@ impl List {
 
     /// The sum, once the elements at these positions are replaced by `new`.
     fn sum_after(&self, positions: Range<usize>, new: Option<Text<'_>>) -> Sum {
-        let (has_before, has_after) = (positions.start > 0, positions.end < self.len());
+        let has_before = positions.start > 0;
+        let has_after = positions.end < self.len();
         let affected =
             positions.start - usize::from(has_before)..positions.end + usize::from(has_after);
         let mut digests = self.0.range(affected).map(|entry| entry.name.digest());
@@ -124,7 +125,8 @@ pub(super) fn list_sum(digests: impl Iterator<Item = u64>) -> Sum {
 
 /// The sum of the hashes of the links that lead from `first` through `between` to `last`.
 fn links(first: u64, between: impl Iterator<Item = u64>, last: u64) -> u64 {
-    let (mut sum, mut previous) = (Sum::default(), first);
+    let mut sum = Sum::default();
+    let mut previous = first;
     for digest in between.chain(iter::once(last)) {
         sum.add(pair_hash(previous, digest));
         previous = digest;

@@ -268,7 +268,8 @@ impl Collection {
 /// The first position below `len` for which `is_before` is false, or `len`, by binary search. The
 /// positions that it asks about depend only on `len` and the answers.
 fn partition_point(len: usize, is_before: &dyn Fn(usize) -> bool) -> usize {
-    let (mut low, mut high) = (0_usize, len);
+    let mut low = 0_usize;
+    let mut high = len;
     while low < high {
         let middle = low.midpoint(high);
         if is_before(middle) {

@@ -43,7 +43,8 @@ impl Set {
             return set;
         }
         let layout = Layout { has_orders: true, has_values: false };
-        let (mut tree, mut sum) = (Tree::builder(layout), Sum::default());
+        let mut tree = Tree::builder(layout);
+        let mut sum = Sum::default();
         for member in members {
             let mut long = None;
             let entry = named(Text::new(member, INLINE_BYTES_MAX, &mut long), Text::EMPTY);
@@ -175,7 +176,8 @@ pub(in crate::kv) enum Member<'a> {
 
 impl Member<'_> {
     fn of_integer(integer: i64) -> Member<'static> {
-        let (mut digits, mut buffer) = ([0; DIGITS_MAX], itoa::Buffer::new());
+        let mut digits = [0; DIGITS_MAX];
+        let mut buffer = itoa::Buffer::new();
         let text = buffer.format(integer);
         let start = DIGITS_MAX - text.len();
         digits[start..].copy_from_slice(text.as_bytes());

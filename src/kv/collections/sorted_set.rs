@@ -120,7 +120,8 @@ impl SortedSet {
             let entry = packed.nth(rank);
             (score_of(entry), entry.name.get()) < (score, member)
         });
-        let (mut sum, mut bytes) = (packed.sum(), [0; 8]);
+        let mut sum = packed.sum();
+        let mut bytes = [0; 8];
         let new =
             Entry { order: 0, name: Text::Inline(member), value: encode_score(score, &mut bytes) };
         sum.add(entry_hash(new));
@@ -240,7 +241,8 @@ impl SortedSet {
 /// Like `insert` for each, but builds the tree by name in one pass. The members must be distinct.
 impl<'a> FromIterator<(Member<'a>, f64)> for SortedSet {
     fn from_iter<I: IntoIterator<Item = (Member<'a>, f64)>>(members: I) -> SortedSet {
-        let (mut set, mut members) = (SortedSet::default(), members.into_iter());
+        let mut set = SortedSet::default();
+        let mut members = members.into_iter();
         let mut by_score = loop {
             if let Members::Trees(trees) = &set.0 {
                 break trees.by_score.clone();
@@ -249,7 +251,8 @@ impl<'a> FromIterator<(Member<'a>, f64)> for SortedSet {
             set.insert(&member, score);
         };
         for (member, score) in members {
-            let (mut long, mut bytes) = (None, [0; 8]);
+            let mut long = None;
+            let mut bytes = [0; 8];
             let name = Text::new(&member, INLINE_MEMBER_BYTES_MAX, &mut long);
             let value = encode_score(score, &mut bytes);
             by_score.insert_sorted(Entry { order: score_order(score), name, value });
@@ -297,7 +300,8 @@ impl Trees {
     fn move_member(&mut self, rank: usize) -> usize {
         let old = self.by_score.nth(rank);
         let Some(long) = old.name.copy_unless_shared(2) else { return 0 };
-        let (name, mut bytes) = (Text::Long(&long), [0; 8]);
+        let name = Text::Long(&long);
+        let mut bytes = [0; 8];
         let new = Entry { order: old.order, name, value: encode_score(score_of(old), &mut bytes) };
         self.by_score.splice(rank..rank + 1, Some(new));
         self.by_name.insert_sorted(Entry { order: name_order(name.digest()), ..new });
@@ -313,11 +317,13 @@ impl Trees {
     ) -> Option<f64> {
         let order = name_order(digest(member));
         let (position, old) = trees.by_name.search(order, member);
-        let (old, old_hash) = (old.map(score_of), old.map_or(0, entry_hash));
+        let old_hash = old.map_or(0, entry_hash);
+        let old = old.map(score_of);
         if !condition(old) {
             return old;
         }
-        let (mut long, mut bytes) = (None, [0; 8]);
+        let mut long = None;
+        let mut bytes = [0; 8];
         let name = Text::new(member, INLINE_MEMBER_BYTES_MAX, &mut long);
         let new = Entry { order, name, value: encode_score(score, &mut bytes) };
         let Trees { by_score, by_name, sum } = Arc::make_mut(trees);
@@ -371,7 +377,8 @@ pub(super) fn encode_score(score: f64, bytes: &mut [u8; 8]) -> Text<'_> {
 }
 
 pub(super) fn score_of(entry: Entry<'_>) -> f64 {
-    let (stored, mut bytes) = (entry.value.get(), [0; 8]);
+    let stored = entry.value.get();
+    let mut bytes = [0; 8];
     bytes[..stored.len()].copy_from_slice(stored);
     f64::from_be_bytes(bytes)
 }

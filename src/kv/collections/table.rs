@@ -131,7 +131,8 @@ impl Table {
             return false;
         }
         let is_new = old.is_none();
-        let (mut long_name, mut long_value) = (None, None);
+        let mut long_name = None;
+        let mut long_value = None;
         let name = Text::new(name, INLINE_BYTES_MAX, &mut long_name);
         let value = Text::new(value, INLINE_BYTES_MAX, &mut long_value);
         self.replace(position, old.map(entry_hash), Some(named(name, value)));

@@ -40,9 +40,10 @@ fn compare<C: CollectionType, M: Clone + Default>(
     for (seed, (steps, names)) in SIZES.into_iter().enumerate() {
         println!("seed {seed}");
         let mut rng = Rng::with_seed(seed as u64);
-        let (mut first, mut second): (Collection, Collection) =
-            (C::default().into(), C::default().into());
-        let (mut model, mut clones) = (M::default(), Vec::new());
+        let mut first: Collection = C::default().into();
+        let mut second: Collection = C::default().into();
+        let mut model = M::default();
+        let mut clones = Vec::new();
         for at in 0..steps {
             let grows = rng.usize(..10) < if at < steps * 2 / 3 { 8 } else { 2 };
             let replicas = [&mut first, &mut second].map(|it| C::of_mut(it).expect("the type"));
@@ -71,7 +72,8 @@ fn some_range(rng: &mut Rng, len: usize) -> std::ops::Range<usize> {
 
 /// Takes from both ends at random, and returns the items in order.
 fn from_both_ends<T>(rng: &mut Rng, mut items: impl DoubleEndedIterator<Item = T>) -> Vec<T> {
-    let (mut front, mut back) = (Vec::new(), Vec::new());
+    let mut front = Vec::new();
+    let mut back = Vec::new();
     while match rng.bool() {
         true => items.next().map(|item| front.push(item)).is_some(),
         false => items.next_back().map(|item| back.push(item)).is_some(),
@@ -83,7 +85,8 @@ fn from_both_ends<T>(rng: &mut Rng, mut items: impl DoubleEndedIterator<Item = T
 fn a_list_agrees_with_a_vector() {
     compare(
         |rng, names, grows, lists: [&mut List; 2], model: &mut Vec<Vec<u8>>| {
-            let (range, element) = (some_range(rng, model.len()), rng.usize(..names));
+            let range = some_range(rng, model.len());
+            let element = rng.usize(..names);
             let element = name(element, names != 100);
             if grows {
                 lists.into_iter().for_each(|list| list.insert(range.start, &element));
@@ -246,7 +249,9 @@ fn encodings_change_at_the_thresholds_of_redis() {
 #[test]
 fn a_scan_returns_every_member_that_exists_throughout() {
     let mut set = set_of(0..1000);
-    let (mut seen, mut cursor, mut added) = (BTreeSet::new(), Some(0), 1000..);
+    let mut seen = BTreeSet::new();
+    let mut cursor = Some(0);
+    let mut added = 1000..;
     while let Some(from) = cursor {
         assert!(from < 1 << 53);
         let page: Vec<_> = set.scan(from).take(11).map(|(at, it)| (at, it.to_vec())).collect();

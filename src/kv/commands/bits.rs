@@ -48,7 +48,8 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
 };
 
 fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, offset) = (arguments.word()?, parse_offset(arguments.word()?, 1)?);
+    let key = arguments.word()?;
+    let offset = parse_offset(arguments.word()?, 1)?;
     let Some(bit @ (0 | 1)) = parse_integer(arguments.word()?) else {
         return Err(Failure::new("bit is not an integer or out of range"));
     };
@@ -60,7 +61,8 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
 }
 
 fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, offset) = (arguments.word()?, parse_offset(arguments.word()?, 1)?);
+    let key = arguments.word()?;
+    let offset = parse_offset(arguments.word()?, 1)?;
     Ok(flag(Bits::of(reader, key)?.get(offset)))
 }
 
@@ -182,7 +184,9 @@ impl Span {
 type Merge = fn(&mut [u8], &[u8]);
 
 fn combine(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (operator, destination, keys) = (arguments.word()?, arguments.word()?, arguments.rest());
+    let operator = arguments.word()?;
+    let destination = arguments.word()?;
+    let keys = arguments.rest();
     // The result starts as `initial`, and each source is merged into it. NOT is XOR with ones.
     let (initial, merge): (u8, Merge) = match operator {
         it if is(it, "AND") => (0xff, |it, source| merge_with(it, source, |a, b| a & b)),
@@ -244,14 +248,16 @@ fn merge_with(result: &mut [u8], source: &[u8], operator: impl Fn(u128, u128) ->
 }
 
 fn edit_fields(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, steps) = (arguments.word()?, Step::parse_all(arguments)?);
+    let key = arguments.word()?;
+    let steps = Step::parse_all(arguments)?;
     let (outcome, changes) = run_steps(writer.reader(), key, &steps)?;
     changes.apply(writer, key)?;
     Ok(outcome)
 }
 
 fn read_fields(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, steps) = (arguments.word()?, Step::parse_all(arguments)?);
+    let key = arguments.word()?;
+    let steps = Step::parse_all(arguments)?;
     if steps.iter().any(|step| step.operation != Operation::Get) {
         return Err(Failure::new("BITFIELD_RO only supports the GET subcommand"));
     }
@@ -301,7 +307,8 @@ enum Overflow {
 
 impl Step {
     fn parse_all(mut arguments: Arguments<'_>) -> Result<Vec<Step>, Failure> {
-        let (mut steps, mut overflow) = (Vec::new(), Overflow::Wrap);
+        let mut steps = Vec::new();
+        let mut overflow = Overflow::Wrap;
         while let Some(name) = arguments.optional() {
             if is(name, "OVERFLOW") {
                 overflow = match arguments.word()? {
@@ -426,7 +433,8 @@ impl<'a> Bits<'a> {
 impl Changes {
     fn apply(self, writer: &mut Writer<'_, '_>, key: &Bytes) -> Result<(), Failure> {
         let old = string_or_empty(writer.reader(), key)?;
-        let (length, bytes_max) = (self.length_min.max(old.len()), writer.value_bytes_max);
+        let length = self.length_min.max(old.len());
+        let bytes_max = writer.value_bytes_max;
         if length == old.len() && self.bytes.is_empty() {
             return Ok(());
         } else if length > old.len().max(bytes_max) {

@@ -76,7 +76,8 @@ impl Pop {
             true => (Demand::SortedSet, ["MIN", "MAX"]),
             false => (Demand::List, End::KEYWORDS),
         };
-        let (mut count, mut timeout_at) = (1, all.len() - 1);
+        let mut count = 1;
+        let mut timeout_at = all.len() - 1;
         let keys = match arguments.spec.keys.listed() {
             [(Positions::Counted(_), _)] => {
                 arguments.word()?;

@@ -74,7 +74,8 @@ pub(crate) fn is_sentinel_channel(channel: &[u8]) -> bool {
 }
 
 fn publish(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (channel, message) = (arguments.word()?, arguments.word()?);
+    let channel = arguments.word()?;
+    let message = arguments.word()?;
     // A forged event would send the clients of Sentinel to another address.
     if is_sentinel_channel(channel) {
         return Err(Failure::new("this channel is reserved for the events of Sentinel"));
@@ -90,7 +91,8 @@ fn publish(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
 }
 
 fn publish_to_shard(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (channel, message) = (arguments.word()?, arguments.word()?);
+    let channel = arguments.word()?;
+    let message = arguments.word()?;
     charge(writer.budget, channel, message)?;
     writer.entry.record_message(channel.clone(), Effect::ShardMessage(message.clone()));
     Ok(integer(writer.databases.channels.count(SubscriptionKind::Shard, channel)))
@@ -115,7 +117,8 @@ fn pubsub(
     mut arguments: Arguments<'_>,
 ) -> Executed {
     use SubscriptionKind::{Channel, Pattern, Shard};
-    let (subcommand, rest) = (arguments.word()?, arguments.rest());
+    let subcommand = arguments.word()?;
+    let rest = arguments.rest();
     let known = ["channels", "shardchannels", "numsub", "shardnumsub", "numpat", "help"];
     let Some(name) = known.into_iter().find(|name| is(subcommand, name)) else {
         return Err(Failure::new("unknown subcommand. Try PUBSUB HELP."));

@@ -109,8 +109,9 @@ impl Options {
     /// IDLETIME and FREQ are hints for eviction, so they are only checked. As in Redis, each
     /// excludes the other.
     fn parse(mut arguments: Arguments<'_>) -> Result<Options, Failure> {
-        let (mut options, mut has_idle_time, mut has_frequency) =
-            (Options::default(), false, false);
+        let mut options = Options::default();
+        let mut has_idle_time = false;
+        let mut has_frequency = false;
         while !arguments.is_empty() {
             let has_operand = arguments.len() >= 2;
             if arguments.keyword("REPLACE") {
@@ -136,7 +137,9 @@ impl Options {
 }
 
 fn restore(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, ttl, payload) = (arguments.word()?, arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let ttl = arguments.word()?;
+    let payload = arguments.word()?;
     let Options { replaces, is_absolute } = Options::parse(arguments)?;
     if !replaces && writer.reader().value(key).is_some() {
         return Err(Failure::with_code("BUSYKEY Target key name already exists."));
@@ -190,7 +193,8 @@ fn decode(
     allowance.refuses_field_deadlines = version < since::FIELD_DEADLINES;
     let decoded = rdb::decode_dump(payload, &mut allowance);
     // If the allowance was exceeded, one of these fails, with the name of the right limit.
-    let (bytes, items) = (allowance.requested_bytes(), allowance.requested_items());
+    let bytes = allowance.requested_bytes();
+    let items = allowance.requested_items();
     budget.hold(bytes)?;
     budget.visit(bytes.div_ceil(DECODED_BYTES_PER_VISIT) + items * DECODED_ITEM_VISITS)?;
     decoded.map_err(|error| match error {

@@ -88,7 +88,8 @@ fn parse_expire(
     unit_ms: i64,
     is_absolute: bool,
 ) -> Parsed {
-    let (key, number) = (arguments.key(limits)?, arguments.integer()?);
+    let key = arguments.key(limits)?;
+    let number = arguments.integer()?;
     let command = arguments.command();
     let condition = expire_condition(arguments)?;
     let deadline = deadline(command, number, unit_ms, is_absolute)?;
@@ -96,7 +97,10 @@ fn parse_expire(
 }
 
 fn expire_condition(mut arguments: Arguments<'_>) -> Parsed<ExpireCondition> {
-    let (mut nx, mut xx, mut gt, mut lt) = (false, false, false, false);
+    let mut nx = false;
+    let mut xx = false;
+    let mut gt = false;
+    let mut lt = false;
     while let Some(option) = arguments.optional() {
         let names = [("NX", &mut nx), ("XX", &mut xx), ("GT", &mut gt), ("LT", &mut lt)];
         match names.into_iter().find(|(name, _)| is(option, name)) {

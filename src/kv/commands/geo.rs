@@ -86,7 +86,8 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
 };
 
 fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, mut options) = (arguments.word()?, AddOptions::default());
+    let key = arguments.word()?;
+    let mut options = AddOptions::default();
     let mut flags = [
         ("NX", &mut options.only_new),
         ("XX", &mut options.only_existing),
@@ -115,7 +116,8 @@ fn describe(
     mut arguments: Arguments<'_>,
     item: fn(&Budget, Option<Point>) -> Executed,
 ) -> Executed {
-    let (set, members) = (reader.get(arguments.word()?)?, arguments.rest());
+    let set = reader.get(arguments.word()?)?;
+    let members = arguments.rest();
     reader.budget.visit(members.len())?;
     reader.budget.charge(Step::LookUp, members.len())?;
     let items = members.iter().map(|member| item(reader.budget, locate(set, member)));
@@ -135,7 +137,9 @@ fn geohash(budget: &Budget, point: Option<Point>) -> Executed {
 }
 
 fn distance_between(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, from, to) = (arguments.word()?, arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let from = arguments.word()?;
+    let to = arguments.word()?;
     let unit = arguments.optional();
     arguments.finish()?;
     let unit_meters = unit.map_or(Ok(1.0), |unit| meters_per_unit(unit))?;

@@ -78,7 +78,9 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
 }
 
 fn set_if_absent(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, field, value) = (arguments.word()?, arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let field = arguments.word()?;
+    let value = arguments.word()?;
     let mut is_added = false;
     writer.update_hash(key, |hash| {
         is_added = hash.view().get(field).is_none() && hash.insert(field, value);
@@ -130,7 +132,8 @@ fn list(
 }
 
 fn delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, fields) = (arguments.word()?, arguments.rest());
+    let key = arguments.word()?;
+    let fields = arguments.rest();
     let mut removed = 0;
     writer.update_hash(key, |hash| {
         removed = fields.iter().filter(|field| hash.remove(field)).count();
@@ -149,7 +152,9 @@ fn value_length(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 }
 
 fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, field, delta) = (arguments.word()?, arguments.word()?, arguments.integer()?);
+    let key = arguments.word()?;
+    let field = arguments.word()?;
+    let delta = arguments.integer()?;
     let current = value_of(writer.reader(), key, field)?.map_or(Some(0), |it| parse_integer(&it));
     let current = current.ok_or_else(|| Failure::new("hash value is not an integer"))?;
     let sum = current.checked_add(delta).ok_or(Failure::Error(Reply::overflow()))?;
@@ -162,7 +167,8 @@ fn increment(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
 }
 
 fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, field) = (arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let field = arguments.word()?;
     let delta = Extended::parse_within(arguments.word()?, writer.budget)?;
     let delta = delta.ok_or_else(|| Failure::new("value is not a valid float"))?;
     if !delta.is_finite() {
@@ -182,7 +188,8 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
 }
 
 fn random_fields<'a>(reader: Reader<'a>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, budget) = (arguments.word()?, reader.budget);
+    let key = arguments.word()?;
+    let budget = reader.budget;
     if arguments.rest().is_empty() {
         let choose = |hash: Fields<'a>| hash.by_position()(reader.random.below(hash.len())).0;
         return budget.optional(to_iterate(reader, key)?.map(choose));
@@ -198,7 +205,8 @@ fn random_fields<'a>(reader: Reader<'a>, mut arguments: Arguments<'_>) -> Execut
 }
 
 fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
+    let key = arguments.word()?;
+    let cursor = scan::cursor(&mut arguments)?;
     let Some(hash) = reader.hash(key)? else { return Ok(scan::empty_page()) };
     // A page pays for the fields that it passes, and not for all that have expired.
     let mut charged = Ok(());

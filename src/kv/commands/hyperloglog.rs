@@ -35,13 +35,15 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
 };
 
 fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, budget) = (arguments.word()?, writer.budget);
+    let key = arguments.word()?;
+    let budget = writer.budget;
     let old = find(writer.reader(), key)?;
     let observations = arguments.rest().iter().map(|element| Observation::of(element));
     let new = match old {
         Some(old) if old.is_dense() => old.dense_with(observations),
         _ => {
-            let (mut registers, mut is_changed) = (union(budget, old.as_slice())?, old.is_none());
+            let mut registers = union(budget, old.as_slice())?;
+            let mut is_changed = old.is_none();
             observations.for_each(|it| is_changed |= registers.observe(it));
             budget.charge(Step::ScanRegisters, usize::from(is_changed))?;
             is_changed.then(|| format::sparse_if_possible(&registers))
@@ -100,7 +102,8 @@ fn union(budget: &Budget, sources: &[Encoded<'_>]) -> Result<Registers, Failure>
 /// Keeps the key's deadline. As in Redis, the event is `pfadd` for PFMERGE too.
 fn store(writer: &mut Writer<'_, '_>, key: &Bytes, string: Vec<u8>) -> Result<(), Failure> {
     let store = writer.reader().store;
-    let (length, old_length) = (string.len(), store.string_bytes(key));
+    let length = string.len();
+    let old_length = store.string_bytes(key);
     if length > old_length.max(writer.value_bytes_max) {
         return Err(Failure::Error(Reply::value_too_big(length, writer.value_bytes_max)));
     }

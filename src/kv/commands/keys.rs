@@ -174,14 +174,17 @@ impl From<Found<'_>> for Detached {
 
 /// RENAME, RENAMENX: key newkey
 fn parse_rename(limits: ParseLimits, mut arguments: Arguments<'_>, if_absent: bool) -> Parsed {
-    let (key, new_key) = (arguments.key(limits)?, arguments.key(limits)?);
+    let key = arguments.key(limits)?;
+    let new_key = arguments.key(limits)?;
     Ok(Action::Command(Command::Rename { key, new_key, if_absent }))
 }
 
 /// COPY key newkey [DB database] [REPLACE]
 fn parse_copy(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
-    let (key, new_key) = (arguments.key(limits)?, arguments.key(limits)?);
-    let (mut database, mut replace) = (None, false);
+    let key = arguments.key(limits)?;
+    let new_key = arguments.key(limits)?;
+    let mut database = None;
+    let mut replace = false;
     while let Some(option) = arguments.optional() {
         if is(option, "REPLACE") {
             replace = true;
@@ -216,7 +219,8 @@ impl Store {
         }
         // Renaming a key to itself changes nothing.
         if *key != new_key {
-            let (moved, lease) = (Detached::from(found), self.lease_of(key));
+            let moved = Detached::from(found);
+            let lease = self.lease_of(key);
             self.remove(entry, key);
             self.notify_replaced(entry, &new_key);
             self.put_moved(entry, new_key.clone(), moved);
@@ -287,7 +291,8 @@ impl Store {
 
 /// COPY key newkey DB database [REPLACE]
 fn copy(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, new_key) = (arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let new_key = arguments.word()?;
     arguments.require("DB")?;
     let target = database(&mut arguments)?;
     let replace = arguments.keyword("REPLACE");
@@ -375,8 +380,10 @@ fn swap_databases(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
         let number = arguments.integer().ok().filter(|number| i32::try_from(*number).is_ok());
         number.ok_or_else(|| Failure::new(&format!("invalid {which} DB index")))
     };
-    let (first, second) = (number("first")?, number("second")?);
-    let (first, second) = (numbered(first)?, numbered(second)?);
+    let first = number("first")?;
+    let second = number("second")?;
+    let first = numbered(first)?;
+    let second = numbered(second)?;
     if first != second {
         writer.databases.swap(writer.entry, [first, second]);
     }
@@ -386,7 +393,8 @@ fn swap_databases(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
 fn database(arguments: &mut Arguments<'_>) -> Result<Database, Failure> {
     let number = arguments.integer()?;
     if i32::try_from(number).is_err() {
-        let (min, max) = (i32::MIN, i32::MAX);
+        let min = i32::MIN;
+        let max = i32::MAX;
         return Err(Failure::new(&format!(
             "value is out of range, value must between {min} and {max}"
         )));
@@ -420,7 +428,8 @@ fn random_key(reader: Reader<'_>, _: Arguments<'_>) -> Executed {
     // Nearly all keys have expired or are hidden. Reservoir sampling picks one of the others.
     let everything: &[&[u8]] = &[b""];
     let prefixes = subset.map_or(everything, |subset| subset.prefixes);
-    let (mut chosen, mut candidates) = (None, 0);
+    let mut chosen = None;
+    let mut candidates = 0;
     for (key, exists) in prefixes.iter().flat_map(|prefix| store.keys_with_prefix(prefix)) {
         budget.visit(1 + budget.visits_of(Step::NextKey))?;
         if exists && reader.may_list(&key) {
@@ -443,7 +452,8 @@ fn parse_object(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
 }
 
 fn object(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (subcommand, key) = (arguments.word()?, arguments.word()?);
+    let subcommand = arguments.word()?;
+    let key = arguments.word()?;
     let Some(found) = reader.store.find(key) else { return Ok(Reply::Nothing) };
     if is(subcommand, "ENCODING") {
         Ok(Reply::Value(Bytes::from(encoding(found.value))))

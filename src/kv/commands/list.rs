@@ -124,7 +124,8 @@ impl End {
 }
 
 fn push(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, end: End) -> Executed {
-    let (key, elements) = (arguments.word()?, arguments.rest());
+    let key = arguments.word()?;
+    let elements = arguments.rest();
     let len = writer.write_as(end.push_event(), key, |list: &mut List| {
         elements.iter().for_each(|element| end.push(list, element));
         list.len()
@@ -180,8 +181,10 @@ pub(super) fn take(
 }
 
 pub(super) fn move_element(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (source, destination) = (arguments.word()?, arguments.word()?);
-    let (from, to) = (End::parse(&mut arguments)?, End::parse(&mut arguments)?);
+    let source = arguments.word()?;
+    let destination = arguments.word()?;
+    let from = End::parse(&mut arguments)?;
+    let to = End::parse(&mut arguments)?;
     transfer(writer, (source, from), (destination, to))
 }
 
@@ -219,15 +222,20 @@ fn get(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
 }
 
 fn get_range(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, start, stop) = (arguments.word()?, arguments.integer()?, arguments.integer()?);
+    let key = arguments.word()?;
+    let start = arguments.integer()?;
+    let stop = arguments.integer()?;
     let list = reader.get::<List>(key)?;
     let elements = list.into_iter().flat_map(|it| it.range(index_range(start, stop, it.len())));
     reader.budget.values(elements).map(Reply::List)
 }
 
 fn find(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, wanted) = (arguments.word()?, arguments.word()?);
-    let (mut rank, mut count, mut visited_max) = (1, None, 0);
+    let key = arguments.word()?;
+    let wanted = arguments.word()?;
+    let mut rank = 1;
+    let mut count = None;
+    let mut visited_max = 0;
     while !arguments.rest().is_empty() {
         if arguments.keyword("RANK") {
             rank = parse_rank(&mut arguments)?;
@@ -269,14 +277,17 @@ fn set(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let key = arguments.word()?;
     let list = writer.get::<List>(key)?.ok_or(Failure::Error(Reply::no_such_key()))?;
     let at = position(list, arguments.integer()?);
-    let (at, element) = (at.ok_or_else(|| Failure::new("index out of range"))?, arguments.word()?);
+    let at = at.ok_or_else(|| Failure::new("index out of range"))?;
+    let element = arguments.word()?;
     writer.write_as("lset", key, |list: &mut List| list.replace(at, element))?;
     Ok(Reply::Ok)
 }
 
 fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, is_after) = (arguments.word()?, arguments.either(["BEFORE", "AFTER"])?);
-    let (pivot, element) = (arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let is_after = arguments.either(["BEFORE", "AFTER"])?;
+    let pivot = arguments.word()?;
+    let element = arguments.word()?;
     let Some(list) = writer.get::<List>(key)? else { return Ok(integer(0)) };
     let len = list.len();
     let [at] = occurrences(End::Left.elements(list, len), pivot, 1, writer.budget)?[..] else {
@@ -289,12 +300,14 @@ fn insert(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
 }
 
 fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, count) = (arguments.word()?, arguments.integer()?);
+    let key = arguments.word()?;
+    let count = arguments.integer()?;
     if count == i64::MIN && writer.entry.version >= since::STRICT_REMOVAL_COUNT {
         return Err(Failure::cannot_negate());
     }
     let (end, count) = End::of_sign(count);
-    let (wanted, limit) = (arguments.word()?, all_if_zero(count));
+    let wanted = arguments.word()?;
+    let limit = all_if_zero(count);
     let mut found = match writer.get::<List>(key)? {
         Some(list) => occurrences(end.elements(list, list.len()), wanted, limit, writer.budget)?,
         None => Vec::new(),
@@ -318,7 +331,9 @@ fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed
 }
 
 fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, start, stop) = (arguments.word()?, arguments.integer()?, arguments.integer()?);
+    let key = arguments.word()?;
+    let start = arguments.integer()?;
+    let stop = arguments.integer()?;
     let len = writer.get(key)?.map_or(0, List::len);
     let kept = index_range(start, stop, len);
     if kept.is_empty() {

@@ -52,7 +52,8 @@ fn parse_prefix(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
 
 fn with_options(mut arguments: Arguments<'_>, from: Bytes, to: Option<Bytes>) -> Parsed {
     let command = arguments.command();
-    let (mut pairs, mut start) = (None, None);
+    let mut pairs = None;
+    let mut start = None;
     while let Some(option) = arguments.optional() {
         match arguments.optional() {
             Some(word) if is(option, "LIMIT") && pairs.is_none() => {
@@ -121,7 +122,8 @@ impl Store {
         limit: RangeLimit,
         context: &mut QueryContext,
     ) -> Executed {
-        let (pairs_max, reply_bytes_max) = (limit.returned_max(), context.reply_bytes_max);
+        let pairs_max = limit.returned_max();
+        let reply_bytes_max = context.reply_bytes_max;
         let collected = match limit {
             RangeLimit::First(_) => self.collect(from, to, pairs_max, reply_bytes_max, context),
             // Only one more pair proves that the range is too long: the next key may be skipped.
@@ -173,7 +175,10 @@ impl Store {
         bytes_max: usize,
         context: &mut QueryContext,
     ) -> Collected<'_> {
-        let (mut list, mut bytes, mut last_visited, mut cut) = (Vec::new(), 0, None, None);
+        let mut list = Vec::new();
+        let mut bytes = 0;
+        let mut last_visited = None;
+        let mut cut = None;
         let range = self.in_key_order(from).take_while(|(key, _)| to.is_none_or(|to| **key < **to));
         for (key, found) in range {
             if list.len() == 2 * pairs_max {

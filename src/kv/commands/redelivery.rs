@@ -84,7 +84,8 @@ impl Writer<'_, '_> {
         }
         let (store, entry) = self.select(self.database);
         let deadline = store.find(key).and_then(|found| found.deadline);
-        let (index, popped_ms) = (entry.index, store.clock_ms());
+        let index = entry.index;
+        let popped_ms = store.clock_ms();
         let pop = HeldPop { index, popped_ms, key: key.into(), deadline, elements };
         store.held_pops.push(id, pop);
     }
@@ -143,7 +144,8 @@ impl Databases {
     pub(in crate::kv) fn return_all_pops(&mut self, entry: &mut EntryContext<'_>) {
         let held = self.iter().flat_map(|(_, store)| store.held_pops.iter());
         let ids: Vec<PopId> = held.map(|(id, _)| id).collect();
-        let (budget, random) = (&Budget::of_entry(entry.budget), &Random::new(0));
+        let budget = &Budget::of_entry(entry.budget);
+        let random = &Random::new(0);
         let database = Database::FIRST;
         let mut writer =
             Writer { databases: self, database, entry, budget, random, value_bytes_max: 0 };
@@ -152,7 +154,8 @@ impl Databases {
 }
 
 fn settle(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (verb, mut ids) = (arguments.word()?, Vec::new());
+    let verb = arguments.word()?;
+    let mut ids = Vec::new();
     while !arguments.rest().is_empty() {
         ids.push(PopId { host: parse_host(&mut arguments)?, number: unsigned(&mut arguments)? });
     }
@@ -185,7 +188,8 @@ fn return_pops(writer: &mut Writer<'_, '_>, ids: &[PopId]) -> Reply {
         pops.extend(request.iter().rev().map(|pop| (*database, pop)));
     }
     pops.sort_by_key(|(_, pop)| Reverse(pop.index));
-    let (mut returned, mut dropped) = (0, 0);
+    let mut returned = 0;
+    let mut dropped = 0;
     for (database, pop) in pops {
         writer.database = database;
         if writer.entry.version >= since::DISCARDED_POPS

@@ -44,7 +44,9 @@ const SCAN_COUNT: usize = 10;
 /// SCAN cursor [MATCH glob] [COUNT n] [TYPE type]
 fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let cursor = cursor(arguments.word()?)?;
-    let (mut pattern, mut count, mut type_name) = (None, SCAN_COUNT, None);
+    let mut pattern = None;
+    let mut count = SCAN_COUNT;
+    let mut type_name = None;
     while let Some(option) = arguments.optional() {
         let argument = arguments.optional();
         let expected = "MATCH glob, COUNT n or TYPE type";
@@ -70,7 +72,8 @@ fn parse_scan(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     }
     match type_name {
         Some(name) => {
-            let (cursor, count) = (cursor.to_string().into(), count.to_string().into());
+            let cursor = cursor.to_string().into();
+            let count = count.to_string().into();
             let mut words = vec![cursor, "TYPE".into(), name, "COUNT".into(), count];
             words.extend(pattern.into_iter().flat_map(|pattern| ["MATCH".into(), pattern]));
             form(limits, arguments, words)
@@ -132,7 +135,8 @@ pub(super) fn page<'a>(
     }
     let is_old = version < since::LARGE_LISTINGS;
     let work_max = count.clamp(1, if is_old { SCAN_KEYS_MAX } else { SCAN_COUNT_MAX });
-    let (mut work_done, mut bytes) = (0, 0);
+    let mut work_done = 0;
+    let mut bytes = 0;
     let mut charge = |cost: PageCharge| {
         match cost {
             PageCharge::Work(work) if work > work_left && !is_old => {
@@ -169,7 +173,9 @@ fn collect_page(
     charge: &mut dyn FnMut(PageCharge) -> Result<(), Failure>,
 ) -> Executed {
     let glob = pattern.map(|pattern| glob::Pattern::new(pattern));
-    let (mut work_done, mut last, mut next_cursor) = (0, None, 0);
+    let mut work_done = 0;
+    let mut last = None;
+    let mut next_cursor = 0;
     let mut keys = Vec::new();
     for (candidate @ ScanKey { key, .. }, is_wanted) in candidates {
         if work_done >= work_max && last.map(ScanKey::position) != Some(candidate.position()) {
@@ -198,7 +204,8 @@ fn matching<'a>(
 ) -> Executed {
     let is_old = context.version < since::LARGE_LISTINGS;
     let glob = glob::Pattern::new(pattern);
-    let (mut keys, mut bytes) = (Vec::new(), 0);
+    let mut keys = Vec::new();
+    let mut bytes = 0;
     for (key, exists) in candidates {
         let work_left = context.work_left.checked_sub(work(&key, Some(pattern)));
         context.work_left = work_left.ok_or(Failure::QUERY_OUT_OF_WORK)?;

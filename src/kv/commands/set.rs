@@ -69,20 +69,23 @@ pub(super) const COMMANDS: &[CommandRow] = commands! {
 };
 
 fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, members) = (arguments.word()?, arguments.rest());
+    let key = arguments.word()?;
+    let members = arguments.rest();
     let add = |set: &mut Set| members.iter().filter(|member| set.insert(member)).count();
     writer.update_as("sadd", key, add).map(integer)
 }
 
 fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, members) = (arguments.word()?, arguments.rest());
+    let key = arguments.word()?;
+    let members = arguments.rest();
     writer.discard_held_members::<Set>(key, members, |it| it == PopOrigin::Member)?;
     let remove = |set: &mut Set| members.iter().filter(|member| set.remove(member)).count();
     writer.update_as("srem", key, remove).map(integer)
 }
 
 fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, count) = (arguments.word()?, arguments.pop_count()?);
+    let key = arguments.word()?;
+    let count = arguments.pop_count()?;
     let mut popped = Vec::new();
     if let Some(set) = writer.get::<Set>(key)? {
         let count = count.unwrap_or(1).min(set.len());
@@ -106,7 +109,9 @@ fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
 }
 
 fn move_member(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (source, destination, member) = (arguments.word()?, arguments.word()?, arguments.word()?);
+    let source = arguments.word()?;
+    let destination = arguments.word()?;
+    let member = arguments.word()?;
     let Some(set) = writer.get::<Set>(source)? else { return Ok(flag(false)) };
     writer.get::<Set>(destination)?;
     let exists = set.contains(member);
@@ -118,19 +123,22 @@ fn move_member(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Exe
 }
 
 fn contains(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (set, member) = (reader.get::<Set>(arguments.word()?)?, arguments.word()?);
+    let set = reader.get::<Set>(arguments.word()?)?;
+    let member = arguments.word()?;
     Ok(flag(set.is_some_and(|set| set.contains(member))))
 }
 
 fn contains_each(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (set, members) = (reader.get::<Set>(arguments.word()?)?, arguments.rest());
+    let set = reader.get::<Set>(arguments.word()?)?;
+    let members = arguments.rest();
     reader.budget.visit(members.len())?;
     let contains = |member: &Bytes| flag(set.is_some_and(|set| set.contains(member)));
     Ok(Reply::List(members.iter().map(contains).collect()))
 }
 
 fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, budget) = (arguments.word()?, reader.budget);
+    let key = arguments.word()?;
+    let budget = reader.budget;
     if arguments.rest().is_empty() {
         let set = reader.get::<Set>(key)?;
         let member = set.map(|set| set.nth(reader.random.below(set.len())));
@@ -146,7 +154,8 @@ fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed 
 }
 
 fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
+    let key = arguments.word()?;
+    let cursor = scan::cursor(&mut arguments)?;
     let Some(set) = reader.get::<Set>(key)? else { return Ok(scan::empty_page()) };
     let candidates = set.scan(cursor).map(|(cursor, member)| (cursor, member, ()));
     scan::page(arguments, reader, candidates, |()| None)
@@ -185,7 +194,8 @@ fn store(
     writer.budget.create(bytes)?;
     writer.budget.charge(Step::AddToSet, members.len())?;
     writer.budget.charge(Step::CopyBlock, bytes / BLOCK_BYTES)?;
-    let (len, set) = (members.len(), Set::of_distinct(&members));
+    let len = members.len();
+    let set = Set::of_distinct(&members);
     writer.replace_as(arguments.command(), destination, set.into());
     Ok(integer(len))
 }
@@ -288,7 +298,8 @@ fn merge<'a>(
 ) -> Result<Vec<(u64, Member<'a>)>, Failure> {
     budget.charge(Step::Merge, sets.clone().map(Set::len).sum())?;
     let mut members = Vec::new();
-    let (mut distinct, mut held) = (0, 0);
+    let mut distinct = 0;
+    let mut held = 0;
     for set in sets {
         budget.visit(set.len())?;
         let bytes = set.iter().map(|member| member.len()).sum();

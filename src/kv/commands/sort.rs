@@ -109,7 +109,8 @@ impl Call {
 }
 
 fn sort(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, options) = (arguments.word()?, Options::parse(arguments, true)?);
+    let key = arguments.word()?;
+    let options = Options::parse(arguments, true)?;
     let Some(destination) = options.store else { return reply(writer.reader(), key, options) };
     let results = results(writer.reader(), key, options)?;
     let elements: Vec<_> =
@@ -155,7 +156,9 @@ fn results<'a>(
     };
     // As in Redis, what is stored does not depend on the order within a set.
     if options.keeps_order && options.store.is_some() && matches!(collection, Collection::Set(_)) {
-        (options.keeps_order, options.is_text, options.by) = (false, true, None);
+        options.keeps_order = false;
+        options.is_text = true;
+        options.by = None;
     }
     let len = collection.len();
     let (offset, count) = options.limit.unwrap_or((0, -1));
@@ -245,7 +248,8 @@ fn look_up<'a>(
     let Some(star) = pattern.iter().position(|byte| *byte == b'*') else {
         return Ok((pattern == b"#").then_some(element));
     };
-    let (prefix, rest) = (&pattern[..star], &pattern[star + 1..]);
+    let prefix = &pattern[..star];
+    let rest = &pattern[star + 1..];
     let arrow = rest.windows(2).position(|it| it == b"->").filter(|at| at + 2 < rest.len());
     let suffix = &rest[..arrow.unwrap_or(rest.len())];
     Ok(match (reader.value(&[prefix, &element, suffix].concat()), arrow) {

@@ -222,7 +222,8 @@ pub(super) fn add_scored(
     options: AddOptions,
 ) -> Result<usize, Failure> {
     let event = if options.increments { "zincr" } else { "zadd" };
-    let (mut added, mut changed) = (0, 0);
+    let mut added = 0;
+    let mut changed = 0;
     writer.update_as(event, key, |set: &mut SortedSet| {
         for &(member, score) in pairs {
             let should_update = |old| old != Some(score) && options.allow(old, score);
@@ -247,7 +248,8 @@ fn stored_score(score: f64) -> f64 {
 }
 
 fn remove(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, members) = (arguments.word()?, arguments.rest());
+    let key = arguments.word()?;
+    let members = arguments.rest();
     let is_scored = |origin| matches!(origin, PopOrigin::Score(_));
     writer.discard_held_members::<SortedSet>(key, members, is_scored)?;
     let remove = |set: &mut SortedSet| members.iter().filter_map(|it| set.remove(it)).count();
@@ -270,7 +272,8 @@ fn score_of(budget: &Budget, set: Option<&SortedSet>, member: &[u8]) -> Executed
 }
 
 fn rank(reader: Reader<'_>, mut arguments: Arguments<'_>, is_reversed: bool) -> Executed {
-    let (key, member) = (arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let member = arguments.word()?;
     let with_score = arguments.keyword("WITHSCORE");
     arguments.finish()?;
     let set = reader.get::<SortedSet>(key)?;
@@ -285,7 +288,8 @@ fn rank(reader: Reader<'_>, mut arguments: Arguments<'_>, is_reversed: bool) -> 
 }
 
 fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, budget) = (arguments.word()?, reader.budget);
+    let key = arguments.word()?;
+    let budget = reader.budget;
     if arguments.rest().is_empty() {
         let set = reader.get::<SortedSet>(key)?;
         let member = set.map(|set| set.nth(reader.random.below(set.len())).0);
@@ -298,7 +302,8 @@ fn random_members(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed 
 }
 
 fn scan(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, cursor) = (arguments.word()?, scan::cursor(&mut arguments)?);
+    let key = arguments.word()?;
+    let cursor = scan::cursor(&mut arguments)?;
     let Some(set) = reader.get::<SortedSet>(key)? else { return Ok(scan::empty_page()) };
     scan::page(arguments, reader, set.scan(cursor), |it| Some(text(reader.budget, it)))
 }
@@ -322,14 +327,18 @@ impl<'a> Selection<'a> {
         implied: Option<(By, bool)>,
         allows_scores: bool,
     ) -> Result<Selection<'a>, Failure> {
-        let (first, second) = (arguments.word()?, arguments.word()?);
+        let first = arguments.word()?;
+        let second = arguments.word()?;
         let (mut by, mut is_reversed) = implied.unzip();
-        let (mut offset, mut count, mut with_scores) = (0, -1, false);
+        let mut offset = 0;
+        let mut count = -1;
+        let mut with_scores = false;
         while let Some(option) = arguments.optional() {
             if allows_scores && is(option, "WITHSCORES") {
                 with_scores = true;
             } else if arguments.rest().len() >= 2 && is(option, "LIMIT") {
-                (offset, count) = (arguments.integer()?, arguments.integer()?);
+                offset = arguments.integer()?;
+                count = arguments.integer()?;
             } else if is_reversed.is_none() && is(option, "REV") {
                 is_reversed = Some(true);
             } else if by.is_none() && is(option, "BYSCORE") {
@@ -340,7 +349,8 @@ impl<'a> Selection<'a> {
                 return Err(Failure::syntax());
             }
         }
-        let (by, is_reversed) = (by.unwrap_or(By::Rank), is_reversed.unwrap_or(false));
+        let by = by.unwrap_or(By::Rank);
+        let is_reversed = is_reversed.unwrap_or(false);
         if by == By::Rank && count != -1 {
             return Err(Failure::new(
                 "syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
@@ -373,7 +383,8 @@ fn range(
     mut arguments: Arguments<'_>,
     implied: Option<(By, bool)>,
 ) -> Executed {
-    let (key, selection) = (arguments.word()?, Selection::parse(arguments, implied, true)?);
+    let key = arguments.word()?;
+    let selection = Selection::parse(arguments, implied, true)?;
     let Some(set) = reader.get::<SortedSet>(key)? else { return Ok(Reply::List(Vec::new())) };
     let mut members = set.range(selection.ranks(set));
     match selection.is_reversed {
@@ -383,7 +394,8 @@ fn range(
 }
 
 fn store_range(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (destination, key) = (arguments.word()?, arguments.word()?);
+    let destination = arguments.word()?;
+    let key = arguments.word()?;
     let selection = Selection::parse(arguments, None, false)?;
     let result = match writer.get::<SortedSet>(key)? {
         Some(set) => {
@@ -440,7 +452,8 @@ fn remove_ranks(
 // Pops
 
 fn pop(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, is_max: bool) -> Executed {
-    let (key, count) = (arguments.word()?, arguments.pop_count()?);
+    let key = arguments.word()?;
+    let count = arguments.pop_count()?;
     let pairs = take(writer, key, is_max, count.unwrap_or(1))?.into_iter();
     Ok(match count {
         Some(_) => Reply::Scored(pairs.collect()),
@@ -507,7 +520,9 @@ fn combination<'a>(
     let sources = arguments.words(keys)?.iter().map(|key| Source::at(reader, key));
     let mut sources = sources.collect::<Result<Vec<_>, _>>()?;
     let aggregates = operator != Difference && purpose != Use::Count;
-    let (mut aggregate, mut limit, mut with_scores) = (Aggregate::Sum, 0, false);
+    let mut aggregate = Aggregate::Sum;
+    let mut limit = 0;
+    let mut with_scores = false;
     while let Some(option) = arguments.optional() {
         if aggregates && is(option, "WEIGHTS") {
             for (source, weight) in sources.iter_mut().zip(arguments.words(keys)?) {

@@ -237,7 +237,9 @@ impl SetOptions {
     pub(super) fn parse(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed<SetOptions> {
         const ONE_CONDITION: &str = "SET takes only one of NX, XX, IFEQ, IFNE and IFVER";
         const ONE_EXPIRY: &str = "SET takes only one of EX, PX, EXAT, PXAT and KEEPTTL";
-        let (mut condition, mut expiry, mut lease) = (None, None, None);
+        let mut condition = None;
+        let mut expiry = None;
+        let mut lease = None;
         let mut answer = SetReply::Done;
         while let Some(option) = arguments.optional() {
             if is(option, "GET") {
@@ -276,7 +278,8 @@ fn lease_option(limits: ParseLimits, arguments: &mut Arguments<'_>) -> Parsed<Le
 /// SET key value [options]
 fn parse_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let words = arguments.rest();
-    let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
+    let key = arguments.key(limits)?;
+    let value = arguments.value(limits)?;
     let SetOptions { condition, expiry, answer, lease } = SetOptions::parse(limits, arguments)?;
     if lease.is_some() {
         let call = Call::new(b"SETLEASED", words.to_vec(), 0);
@@ -385,24 +388,30 @@ fn refuse_digest(option: &[u8]) -> Parsed<()> {
 
 /// SETNX key value
 fn parse_set_if_absent(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
-    let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
-    let (condition, expiry) = (Condition::IfAbsent, Expiry::Never);
+    let key = arguments.key(limits)?;
+    let value = arguments.value(limits)?;
+    let condition = Condition::IfAbsent;
+    let expiry = Expiry::Never;
     Ok(Action::Command(Command::Set { key, value, condition, expiry, answer: SetReply::Flag }))
 }
 
 /// SETEX key seconds value, PSETEX key milliseconds value
 fn parse_set_for(limits: ParseLimits, mut arguments: Arguments<'_>, unit_ms: i64) -> Parsed {
-    let (key, number) = (arguments.key(limits)?, arguments.integer()?);
+    let key = arguments.key(limits)?;
+    let number = arguments.integer()?;
     let expiry = positive_expiry(arguments.command(), number, unit_ms, false)?;
-    let (condition, answer) = (Condition::Always, SetReply::Done);
+    let condition = Condition::Always;
+    let answer = SetReply::Done;
     let value = arguments.value(limits)?;
     Ok(Action::Command(Command::Set { key, value, condition, expiry, answer }))
 }
 
 /// GETSET key value
 fn parse_get_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
-    let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
-    let (condition, expiry) = (Condition::Always, Expiry::Never);
+    let key = arguments.key(limits)?;
+    let value = arguments.value(limits)?;
+    let condition = Condition::Always;
+    let expiry = Expiry::Never;
     Ok(Action::Command(Command::Set { key, value, condition, expiry, answer: SetReply::Old }))
 }
 
@@ -496,7 +505,8 @@ impl Store {
 
 /// SET key value IFNE old [GET] [expiry]
 fn set_if_different(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, value) = (arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let value = arguments.word()?;
     arguments.require("IFNE")?;
     let condition = SetIf::Differs(arguments.word()?.clone());
     let answer = if arguments.keyword("GET") { SetReply::Old } else { SetReply::Done };
@@ -607,7 +617,8 @@ impl Store {
 
 /// APPEND key value
 fn parse_append(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
-    let (key, value) = (arguments.key(limits)?, arguments.value(limits)?);
+    let key = arguments.key(limits)?;
+    let value = arguments.value(limits)?;
     let value_bytes_max = limits.value_bytes as u64;
     Ok(Action::Command(Command::Append { key, value, value_bytes_max }))
 }
@@ -625,7 +636,8 @@ fn parse_set_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed 
 /// GETRANGE key start end
 fn parse_get_range(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
     let key = arguments.key(limits)?;
-    let (start, end) = (arguments.integer()?, arguments.integer()?);
+    let start = arguments.integer()?;
+    let end = arguments.integer()?;
     Ok(Action::Query(Query::GetRange { key, start, end }))
 }
 
@@ -702,13 +714,15 @@ fn parse_increment_by_one(limits: ParseLimits, mut arguments: Arguments<'_>, del
 
 /// INCRBY key number
 fn parse_increment(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
-    let (key, delta) = (arguments.key(limits)?, arguments.integer()?);
+    let key = arguments.key(limits)?;
+    let delta = arguments.integer()?;
     Ok(Action::Command(Command::Increment { key, delta }))
 }
 
 /// DECRBY key number
 fn parse_decrement(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
-    let (key, number) = (arguments.key(limits)?, arguments.integer()?);
+    let key = arguments.key(limits)?;
+    let number = arguments.integer()?;
     let delta = number.checked_neg().ok_or(InvalidRequest::Overflow)?;
     Ok(Action::Command(Command::Increment { key, delta }))
 }
@@ -745,7 +759,8 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
     let current = writer.reader().joined_string(key)?.map(|text| parse(&text)).transpose()?;
     let sum = parse(arguments.word()?)?.add_to(current, writer.budget)?;
     if sum.len() > writer.value_bytes_max {
-        let (bytes, bytes_max) = (sum.len(), writer.value_bytes_max);
+        let bytes = sum.len();
+        let bytes_max = writer.value_bytes_max;
         return Err(Failure::Error(Reply::value_too_big(bytes, bytes_max)));
     }
     writer.update_string(key, sum.clone());
@@ -755,14 +770,16 @@ fn increment_by_float(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>)
 
 /// CAS key old new
 fn parse_compare_and_set(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
-    let (key, old, new) =
-        (arguments.key(limits)?, arguments.value(limits)?, arguments.value(limits)?);
+    let key = arguments.key(limits)?;
+    let old = arguments.value(limits)?;
+    let new = arguments.value(limits)?;
     Ok(Action::Command(Command::CompareAndSet { key, old, new }))
 }
 
 /// DELEX key [IFEQ old|IFNE old]
 fn parse_delete_if(limits: ParseLimits, mut arguments: Arguments<'_>) -> Parsed {
-    let (key, got) = (arguments.key(limits)?, arguments.len() + 1);
+    let key = arguments.key(limits)?;
+    let got = arguments.len() + 1;
     let Some(option) = arguments.optional() else {
         return Ok(Action::Command(Command::Delete { keys: vec![key] }));
     };
@@ -809,7 +826,9 @@ impl Store {
 }
 
 fn delete_if(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, condition, old) = (arguments.word()?, arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let condition = arguments.word()?;
+    let old = arguments.word()?;
     let not_string = |_| Failure::new("Key should be of string type if conditions are specified");
     let Some(current) = writer.reader().string(key).map_err(not_string)? else {
         return Ok(flag(false));
@@ -821,7 +840,8 @@ fn delete_if(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execu
 
 /// DELIFEQ key old
 fn delete_if_same(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, old) = (arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let old = arguments.word()?;
     let is_equal = writer.reader().string(key)?.is_some_and(|current| current.equals(old));
     Ok(flag(is_equal && writer.delete(key)))
 }

@@ -52,7 +52,8 @@ const CASE_BIT: u8 = b'a' ^ b'A';
 /// A hash table from names to rows, with linear probing. It is built at compile time.
 static INDEX: [Option<u16>; BUCKETS] = {
     assert!(TABLE.len() < BUCKETS / 2, "the index needs more buckets");
-    let (mut index, mut row) = ([None; BUCKETS], 0);
+    let mut index = [None; BUCKETS];
+    let mut row = 0;
     while row < TABLE.len() {
         let mut bucket = first_bucket(TABLE[row].spec.name.as_bytes());
         while index[bucket].is_some() {
@@ -65,7 +66,8 @@ static INDEX: [Option<u16>; BUCKETS] = {
 };
 
 const fn first_bucket(name: &[u8]) -> usize {
-    let (mut hash, mut at) = (0usize, 0);
+    let mut hash = 0usize;
+    let mut at = 0;
     while at < name.len() && at < HASHED_BYTES_MAX {
         hash = hash.wrapping_mul(31).wrapping_add((name[at] & !CASE_BIT) as usize);
         at += 1;

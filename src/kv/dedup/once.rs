@@ -82,7 +82,8 @@ pub(in crate::kv) struct Client {
 
 impl Client {
     fn new(name: &[u8], last: u64, used_at: u64, used_ms: u64) -> Client {
-        let (replies, sum) = (VecDeque::new(), Sum::default());
+        let replies = VecDeque::new();
+        let sum = Sum::default();
         Client { last, replies, used_at, used_ms, bytes: OVERHEAD_BYTES + name.len(), sum }
     }
 
@@ -311,7 +312,8 @@ impl OnceTable {
 
     fn is_over_limit(&self, version: ClusterVersion, bytes_max: usize) -> bool {
         let exempt_bytes = if version >= since::LARGE_ONCE_REPLIES { self.large_bytes } else { 0 };
-        let (bytes, clients) = (self.bytes - exempt_bytes, self.clients.len());
+        let bytes = self.bytes - exempt_bytes;
+        let clients = self.clients.len();
         let exceeds = |it: OnceLimits| bytes + clients * INDEX_BYTES > it.ordinary_bytes;
         clients > ONCE_CLIENTS_MAX
             || clients > 1 && (bytes > bytes_max || self.shares.is_some_and(exceeds))

@@ -102,7 +102,9 @@ impl<R: Read> Reader<R> {
 
     /// Reads one opcode or key.
     fn step(&mut self) -> Result<Option<Item>, Error> {
-        let (input, next, database) = (&mut self.input, &mut self.next, self.database);
+        let input = &mut self.input;
+        let next = &mut self.next;
+        let database = self.database;
         let unsupported = |what| Ok(Some(Item::Unsupported { database, key: None, what }));
         match input.byte()? {
             opcode::END => self.end()?,

@@ -154,7 +154,8 @@ pub enum Command {
 impl Command {
     /// SET key value with a condition and no other option.
     pub(crate) fn set(key: Bytes, value: Bytes, condition: Condition) -> Command {
-        let (expiry, answer) = (Expiry::Never, SetReply::Done);
+        let expiry = Expiry::Never;
+        let answer = SetReply::Done;
         Command::Set { key, value, condition, expiry, answer }
     }
 }

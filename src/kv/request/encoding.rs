@@ -335,7 +335,8 @@ fn decode_set(command: &ByteView, fields: &[u8]) -> Option<Command> {
     // arrived in. So share only if the value makes up most of the command.
     let is_most = value.len() >= command.len() / 2;
     let own = |bytes: Bytes| if is_most { bytes } else { Bytes::from(&bytes[..]) };
-    let (key, value) = (own(key), own(value));
+    let key = own(key);
+    let value = own(value);
     Some(Command::Set { key, value, condition, expiry, answer })
 }
 

@@ -246,7 +246,8 @@ fn show<'a>(
     items: impl IntoIterator<Item = &'a Bytes>,
 ) -> fmt::Result {
     formatter.write_str(start)?;
-    let (shown, items_max) = (shown_for(formatter), limit(formatter, SHOWN_ITEMS_MAX));
+    let shown = shown_for(formatter);
+    let items_max = limit(formatter, SHOWN_ITEMS_MAX);
     let mut hidden = 0_usize;
     for (position, item) in items.into_iter().enumerate() {
         if position < items_max {

@@ -107,7 +107,8 @@ pub(super) fn charge_write(
     bytes: usize,
 ) -> Result<Write, Exceeded> {
     let is = |category| parsed.spec.is_in(category);
-    let (stores, arguments) = (parsed.action.needs_space(), words.len().saturating_sub(2));
+    let stores = parsed.action.needs_space();
+    let arguments = words.len().saturating_sub(2);
     // The deadline of a field counts as an element too.
     let is_plain_hash = is(AclCategory::Hash) && !parsed.spec.has(Flag::SetsDeadline);
     let are_pairs = stores && (is_plain_hash || is(AclCategory::SortedSet));

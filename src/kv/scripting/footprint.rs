@@ -155,9 +155,11 @@ impl Footprint {
             if written.script != self.script {
                 self.replaced_keys.push((id, *written));
             }
-            (written.script, written.len) = (self.script, len(old_value));
+            written.script = self.script;
+            written.len = len(old_value);
             if written.database_moves != self.totals.database_moves {
-                (written.argument_bytes, written.charged_bytes) = (0, 0);
+                written.argument_bytes = 0;
+                written.charged_bytes = 0;
                 written.database_moves = self.totals.database_moves;
             }
             return None;

@@ -48,7 +48,8 @@ pub(crate) fn library_name(text: &[u8]) -> Result<Bytes, Vec<u8>> {
     let invalid = || error("Invalid library metadata", b"");
     let line = &text[..memchr::memchr(b'\n', text).ok_or_else(invalid)?];
     let mut words = line.split(u8::is_ascii_whitespace);
-    let (engine, mut name) = (words.next().unwrap_or_default(), None);
+    let engine = words.next().unwrap_or_default();
+    let mut name = None;
     for word in words.filter(|word| !word.is_empty()) {
         let word = match word.iter().position(|byte| matches!(byte, b'"' | b'\'')) {
             Some(quote) => {
@@ -150,7 +151,8 @@ impl Scripting<'_> {
         taken: Option<&FunctionTable>,
     ) -> Result<Library, Stop> {
         if text.len() > SCRIPT_TEXT_BYTES_MAX {
-            let (bytes, max) = (text.len(), SCRIPT_TEXT_BYTES_MAX);
+            let bytes = text.len();
+            let max = SCRIPT_TEXT_BYTES_MAX;
             let text = format!("TOOBIG bytes of the library: {bytes}, the limit is {max}");
             return Err(Stop::Error(text.into()));
         }

@@ -114,7 +114,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         entry.has_script = true;
         entry.mark();
         footprint.mark();
-        let (log_lines, store_bytes) = (log.messages.len(), databases.nominal_bytes(entry.version));
+        let log_lines = log.messages.len();
+        let store_bytes = databases.nominal_bytes(entry.version);
         let claims = (entry.version >= since::STORE_RESERVE)
             .then(|| databases.open_claims(caller.limits.store_limit()));
         if let Some(claims) = &claims {
@@ -277,7 +278,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
         write: Write,
         keys: &[&Bytes],
     ) -> Result<(), Exceeded> {
-        let (budget, store) = (self.execution.budget(), self.databases.get(database));
+        let budget = self.execution.budget();
+        let store = self.databases.get(database);
         self.footprint.count_arguments(write);
         for key in keys {
             budget.visit(cost::KEY_WORK)?;
@@ -318,7 +320,8 @@ impl<'a, 'entry> ScriptHost<'a, 'entry> {
 
     /// Checks that a reply fits in memory both as it is and as the script gets it.
     fn hold_reply(&self, reply: &Reply) -> Result<(), Exceeded> {
-        let (items, bytes) = (1 + reply.items(), reply.bytes());
+        let items = 1 + reply.items();
+        let bytes = reply.bytes();
         let copied_bytes = bytes.min(items * COPIED_ITEM_BYTES_MAX);
         self.budget().end_command();
         Ok(self
@@ -510,7 +513,8 @@ impl Host for ScriptHost<'_, '_> {
     fn take_back(&mut self) -> Option<Remainder> {
         let budget = self.budget();
         budget.end_command();
-        let (steps, memory_bytes) = (cost::steps_left(budget), budget.memory_left());
+        let steps = cost::steps_left(budget);
+        let memory_bytes = budget.memory_left();
         budget.has_prices().then_some(Remainder { steps, memory_bytes })
     }
 

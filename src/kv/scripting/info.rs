@@ -32,7 +32,8 @@ pub(super) fn reply(databases: &Databases, version: ClusterVersion, requested: &
 fn keyspace(databases: &Databases) -> String {
     let mut lines = String::new();
     for (database, store) in databases.iter().filter(|(_, store)| !store.is_empty()) {
-        let (number, keys) = (database.number(), store.len());
+        let number = database.number();
+        let keys = store.len();
         let expires = store.expiring().saturating_sub(store.len_with_expired() - keys);
         lines += &format!("db{number}:keys={keys},expires={expires},avg_ttl=0\r\n");
     }

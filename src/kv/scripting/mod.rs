@@ -85,7 +85,8 @@ impl<'a> Scripting<'a> {
         log: &'a mut ScriptLog,
         version: ClusterVersion,
     ) -> Scripting<'a> {
-        let (permissions, steps_left) = (OnceCell::new(), SCRIPT_STEPS_MAX);
+        let permissions = OnceCell::new();
+        let steps_left = SCRIPT_STEPS_MAX;
         let conversions = match version >= since::PORTABLE_NUMBERS {
             true => lua::Conversions::Portable,
             false => lua::Conversions::Libc,

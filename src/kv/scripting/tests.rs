@@ -13,8 +13,10 @@ const CREATED_BYTES: usize = 200_000;
 
 /// Runs `script` in an entry that has only `WORK` and `CREATED_BYTES` left. Returns what remains.
 fn with_host(script: &mut dyn FnMut(&mut dyn Host)) -> (Databases, Vec<Event>, usize, u64) {
-    let (mut databases, mut events) = (Databases::default(), Vec::new());
-    let (users, mut log) = (Users::default(), ScriptLog::default());
+    let mut databases = Databases::default();
+    let mut events = Vec::new();
+    let users = Users::default();
+    let mut log = ScriptLog::default();
     let mut entry = EntryContext::new(1, ClusterVersion::V6, &mut events);
     entry.merge_events();
     entry.limit_listed_keys(2);

@@ -124,7 +124,8 @@ impl ReplyBuilder {
                 let list =
                     self.open.last_mut().filter(|it| it.shape.is_none() && it.items.is_empty());
                 let list = list.ok_or("a reply has a misplaced mark")?;
-                (list.shape, list.len) = (Some(shape), list.len - 1);
+                list.shape = Some(shape);
+                list.len = list.len - 1;
                 None
             }
         };

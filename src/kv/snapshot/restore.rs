@@ -161,7 +161,8 @@ impl Restore {
         databases.database_reserves = self.database_reserves;
         let Restore { sessions, once, cluster, applied_index, hash: expected, .. } = self;
         let applied_index = applied_index - cluster.index_offset;
-        let (script_log, query_work_max) = Default::default();
+        let script_log = Default::default();
+        let query_work_max = Default::default();
         let mut machine = StateMachine {
             databases,
             sessions,
@@ -253,7 +254,8 @@ impl Restore {
             Record::Header { applied_index, clock_ms, horizon } => {
                 self.begin(Stage::Encoding, Stage::Header)?;
                 ensure(i64::try_from(applied_index).is_ok(), "the applied index is out of range")?;
-                (self.applied_index, self.clock_ms) = (applied_index, clock_ms);
+                self.applied_index = applied_index;
+                self.clock_ms = clock_ms;
                 self.keys.store = self.empty_store(horizon)?;
                 Ok(())
             }

@@ -41,8 +41,10 @@ impl Verifier {
     pub(crate) fn finish(self) -> Result<Verified, RestoreError> {
         let keys = self.0.keys.passed;
         let state = self.0.finish()?;
-        let (applied_index, clock_ms) = (state.applied_index(), state.clock_ms());
-        let (state_hash, libraries) = (state.state_hash(), state.libraries());
+        let applied_index = state.applied_index();
+        let clock_ms = state.clock_ms();
+        let state_hash = state.state_hash();
+        let libraries = state.libraries();
         Ok(Verified { applied_index, clock_ms, state_hash, keys, libraries })
     }
 }

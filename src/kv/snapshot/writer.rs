@@ -77,13 +77,16 @@ pub fn write<E>(
         }
     }
     for (&digest, StoredScript { text, status, since_ms }) in machine.scripts().iter() {
-        let (text, status, since_ms) = (ByteSlice(text), *status, *since_ms);
+        let text = ByteSlice(text);
+        let status = *status;
+        let since_ms = *since_ms;
         put(&Record::Script { digest, text, status, since_ms })?;
     }
     machine.databases.functions.iter().try_for_each(|it| put(&Record::Library(it.clone())))?;
     put_clients(machine, &mut put)?;
     subscription_records(machine).try_for_each(|record| put(&record))?;
-    let (kept, found) = (machine.state_hash(), machine.hash_with(&sums));
+    let kept = machine.state_hash();
+    let found = machine.hash_with(&sums);
     assert_eq!(found, kept, "State Machine Safety: the state in memory does not match its hash");
     put(&Record::End { hash: kept })?;
     item(&buffer)
@@ -99,7 +102,8 @@ fn cluster_records(machine: &StateMachine) -> impl Iterator<Item = Record<'_>> {
     let version = machine.cluster.version();
     let about_cluster = (version >= since::CONTROL_ENTRIES).then(|| {
         let roster = machine.cluster.roster();
-        let (revision, records) = (roster.revision(), roster.iter().cloned().collect());
+        let revision = roster.revision();
+        let records = roster.iter().cloned().collect();
         [Record::Cluster(machine.cluster.clone()), Record::Roster { revision, records }]
             .into_iter()
             .chain(user_records(&machine.users))
@@ -116,7 +120,9 @@ fn put_keys<E>(
     store.leased.parts().try_for_each(|part| put(&Record::Leases(part)))?;
     let mut sum = Sum::default();
     for (name, found) in store.contents() {
-        let (key, version, deadline) = (ByteSlice(name), found.version, found.deadline);
+        let key = ByteSlice(name);
+        let version = found.version;
+        let deadline = found.deadline;
         match found.value {
             Value::String(string) => {
                 let value = ByteSlice(string.joined().get());
@@ -126,7 +132,8 @@ fn put_keys<E>(
                 })?;
             }
             Value::Collection(collection) => {
-                let (form, len) = (collection.form(), collection.len() as u64);
+                let form = collection.form();
+                let len = collection.len() as u64;
                 put(&Record::Collection(CollectionHead { key, form, len, version, deadline }))?;
                 collection.each_element(&mut |element| put(&Record::of_element(element)))?;
             }
@@ -152,7 +159,8 @@ fn put_clients<E>(
     put: &mut impl FnMut(&Record<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
     for (server, session) in machine.sessions.iter() {
-        let (incarnation, low_water_mark) = (session.incarnation, session.low_water_mark);
+        let incarnation = session.incarnation;
+        let low_water_mark = session.low_water_mark;
         put(&Record::Server { server, incarnation, low_water_mark })?;
         session
             .ranges
@@ -160,7 +168,9 @@ fn put_clients<E>(
             .try_for_each(|(&first, &last)| put(&Record::Range { first, last }))?;
     }
     for (name, client) in machine.once.clients() {
-        let (last, used_at, used_ms) = (client.last, client.used_at, client.used_ms);
+        let last = client.last;
+        let used_at = client.used_at;
+        let used_ms = client.used_ms;
         put(&Record::Client { name: ByteSlice(name), last, used_at, used_ms })?;
         for reply in &client.replies {
             flatten(reply, &mut |reply| put(&Record::Reply(reply)))?;

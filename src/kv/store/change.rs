@@ -226,12 +226,14 @@ impl<'a> EntryContext<'a> {
         self.events.truncate(self.merged_from.unwrap_or(self.events.len()));
         self.positions.clear();
         self.gaps.retain(|position| *position < self.events.len());
-        (self.merged_databases, self.indexed_end) = (0, 0);
+        self.merged_databases = 0;
+        self.indexed_end = 0;
     }
 
     /// Sets the point that `roll_back_to_mark` returns to, in place of any earlier one.
     pub(in crate::kv) fn mark(&mut self) {
-        let (events, published_bytes) = (self.events.len(), self.published_bytes);
+        let events = self.events.len();
+        let published_bytes = self.published_bytes;
         let listed_left = (self.listed_keys_left, self.listed_bytes_left);
         self.mark = Mark { events, replaced: BTreeMap::new(), published_bytes, listed_left };
     }
@@ -287,14 +289,16 @@ impl<'a> EntryContext<'a> {
         let bytes = bytes + MESSAGE_OVERHEAD_BYTES + event.bytes();
         self.published_bytes = (bytes as u64 <= bytes_max).then_some(bytes);
         if self.published_bytes.is_none() {
-            (event.key, event.effect) = (Bytes::default(), Effect::MessageGap);
+            event.key = Bytes::default();
+            event.effect = Effect::MessageGap;
         }
         self.events.push(event);
     }
 
     /// Records a change to the subscriptions of a server, in its place among the messages.
     pub(in crate::kv) fn record_subscriptions(&mut self, change: SubscriptionChange) {
-        let (database, effect) = (Database::FIRST, Effect::Subscriptions(Box::new(change)));
+        let database = Database::FIRST;
+        let effect = Effect::Subscriptions(Box::new(change));
         self.events.push(Event { index: self.index, database, key: Bytes::default(), effect });
     }
 
@@ -353,7 +357,8 @@ impl<'a> EntryContext<'a> {
     }
 
     fn record_gap(&mut self) {
-        let (index, database) = (self.index, self.database);
+        let index = self.index;
+        let database = self.database;
         if self.gaps.iter().any(|position| self.events[*position].database == database) {
             return;
         }
@@ -376,8 +381,8 @@ impl<'a> EntryContext<'a> {
 
     fn push(&mut self, key: Bytes, effect: Effect, may_repeat: bool) {
         if may_repeat {
-            let (start, end) =
-                (self.indexed_end.max(self.merged_from.unwrap_or(0)), self.events.len());
+            let start = self.indexed_end.max(self.merged_from.unwrap_or(0));
+            let end = self.events.len();
             for (position, event) in (start..).zip(&self.events[start..]) {
                 if event.effect != Effect::Gap && !event.is_message() {
                     self.positions.insert((event.database, event.key.clone()), position);

@@ -195,11 +195,13 @@ impl Databases {
         entry.notifications = self.notifications;
         let turn = if self.used.len() == 1 { 0 } else { entry.index % self.used.len() as u64 };
         let (later, sooner) = self.used.split_at_mut(turn as usize);
-        let (mut removed, mut changed) = (0, 0);
+        let mut removed = 0;
+        let mut changed = 0;
         for (database, store) in sooner.iter_mut().chain(later) {
             entry.database = *database;
             let (its_removed, keys) = store.advance(entry, timestamp_ms, removed_max - removed);
-            (removed, changed) = (removed + its_removed, changed + keys);
+            removed = removed + its_removed;
+            changed = changed + keys;
         }
         self.last_expired.0 = changed as u64;
         entry.database = Database::FIRST;
@@ -252,7 +254,8 @@ impl Databases {
             self.swapped_at[usize::from(database.number())] = entry.index;
         }
         if let [Ok(one), Ok(other)] = pair.map(|database| self.position(database)) {
-            (self.used[one].0, self.used[other].0) = (pair[1], pair[0]);
+            self.used[one].0 = pair[1];
+            self.used[other].0 = pair[0];
             self.used.swap(one, other);
         }
     }

@@ -97,7 +97,8 @@ impl Store {
 
     pub(super) fn remove_expired(&mut self, entry: &mut EntryContext<'_>, row: RowNumber) {
         let old = self.table.get(row);
-        let (key, version) = (old.key.to_bytes(), old.found.version);
+        let key = old.key.to_bytes();
+        let version = old.found.version;
         self.unlink(row);
         self.discard_held(entry, &key);
         self.record_tombstone(entry, key.clone(), version);

@@ -100,7 +100,8 @@ impl Store {
         clock: Clock,
         removed_max: usize,
     ) -> (usize, usize) {
-        let (mut removed, mut keys) = (0, 0);
+        let mut removed = 0;
+        let mut keys = 0;
         let first_due = |store: &Store| {
             store.totals.expiring_hashes.due(|at| clock.has_reached(at)).next().cloned()
         };

@@ -92,7 +92,8 @@ impl Store {
 
     /// Turns all keys into garbage, together with these tombstones.
     pub(super) fn discard_keys(&mut self, tombstones: Tombstones) {
-        let (table, totals) = (mem::take(&mut self.table), mem::take(&mut self.totals));
+        let table = mem::take(&mut self.table);
+        let totals = mem::take(&mut self.totals);
         self.expired = 0;
         if totals.memory_bytes.0 >= GARBAGE_BYTES_MIN {
             let row_bytes = totals.memory_bytes.0 / table.len().max(1) as u64;

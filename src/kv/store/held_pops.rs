@@ -107,8 +107,8 @@ impl HeldPop {
 
     /// `earlier` is the number of elements before it in its request.
     fn postings(&self, id: PopId, earlier: usize) -> impl Iterator<Item = Posting> {
-        let (key, is_small) =
-            (crc32fast::hash(&self.key), earlier + self.elements.len() <= EDITED_ELEMENTS_MAX);
+        let key = crc32fast::hash(&self.key);
+        let is_small = earlier + self.elements.len() <= EDITED_ELEMENTS_MAX;
         let elements = self.elements().take_while(move |_| is_small).map(crc32fast::hash);
         elements.map(Some).chain((!is_small).then_some(None)).map(move |it| (key, it, id))
     }
@@ -161,12 +161,14 @@ impl HeldPops {
     pub(in crate::kv) fn push(&mut self, id: PopId, pop: HeldPop) {
         let (position, earlier) =
             self.requests.get(&id).map_or((0, 0), |it| (1 + it.later.len(), it.elements));
-        let (hash, elements) = (pop.hash_at(id, position), earlier + pop.element_count());
+        let hash = pop.hash_at(id, position);
+        let elements = earlier + pop.element_count();
         self.sum.add(hash);
         self.memory_bytes += pop.memory_bytes();
         self.index.extend(pop.postings(id, earlier));
         if position == 0 {
-            let (later, sum) = (Vec::new(), Sum::from_iter([hash]));
+            let later = Vec::new();
+            let sum = Sum::from_iter([hash]);
             self.requests.insert(id, Arc::new(RequestPops { first: pop, later, elements, sum }));
         } else {
             let request = Arc::make_mut(&mut self.requests[&id]);
@@ -178,7 +180,8 @@ impl HeldPops {
 
     /// Removes the pops of a request.
     pub(in crate::kv) fn remove(&mut self, id: PopId) -> Option<Arc<RequestPops>> {
-        let (request, mut earlier) = (self.requests.remove(&id)?, 0);
+        let request = self.requests.remove(&id)?;
+        let mut earlier = 0;
         self.sum.subtract(request.sum.value());
         for pop in request.iter() {
             self.memory_bytes -= pop.memory_bytes();
@@ -201,7 +204,8 @@ impl HeldPops {
 
     /// The requests that may hold any element of `key`, or this one. An id can occur several times.
     fn candidates(&self, key: &[u8], element: Option<&[u8]>) -> impl Iterator<Item = PopId> {
-        let (key, element) = (crc32fast::hash(key), element.map(crc32fast::hash));
+        let key = crc32fast::hash(key);
+        let element = element.map(crc32fast::hash);
         let lowest = PopId { host: Host { server: 0, incarnation: 0 }, number: 0 };
         let is_match = move |it: &&Posting| it.0 == key && (element.is_none() || it.1 == element);
         self.index.range((key, element, lowest)..).take_while(is_match).map(|it| it.2)

@@ -19,11 +19,13 @@ impl Store {
         (database, prefix): (Database, &[u8]),
         first: &[u8],
     ) -> (Vec<Event>, Option<Bytes>) {
-        let (mut events, mut bytes) = (Vec::new(), 0);
+        let mut events = Vec::new();
+        let mut bytes = 0;
         let keys = self.in_key_order(first).take_while(|(key, _)| key.starts_with(prefix));
         for (visited, (key, found)) in keys.enumerate() {
             let event = found.map(|found| {
-                let (key, effect) = (key.to_bytes(), effect_of(found.value));
+                let key = key.to_bytes();
+                let effect = effect_of(found.value);
                 Event { index: found.version, database, key, effect }
             });
             bytes += event.as_ref().map_or(0, Event::bytes);

@@ -55,7 +55,8 @@ impl Loader {
 
     /// Sets the offset of the time of day. Must precede the pairs.
     pub(in crate::kv) fn time_offset(&mut self, offset_ms: Option<i64>, since: Option<u64>) {
-        (self.store.clock.offset_ms, self.store.clock.offset_since) = (offset_ms, since);
+        self.store.clock.offset_ms = offset_ms;
+        self.store.clock.offset_since = since;
     }
 
     /// Validates and adds the next key.

@@ -213,7 +213,8 @@ impl Store {
         let Some(Large::Collection(collection)) = self.table.large_mut(row) else {
             panic!("only a collection is changed")
         };
-        let (is_changed, is_empty) = (modify(collection), collection.is_void());
+        let is_changed = modify(collection);
+        let is_empty = collection.is_void();
         let is_emptied =
             matches!(collection, Collection::ExpiringHash(it) if it.has_expired(self.clock));
         if is_changed && !is_empty && !is_emptied {

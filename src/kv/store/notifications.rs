@@ -96,8 +96,8 @@ impl fmt::Display for Notifications {
 impl EntryContext<'_> {
     #[inline(never)]
     pub(super) fn publish_event(&mut self, event: &str, key: &[u8]) {
-        let (database, event) =
-            (self.database.number(), &event.as_bytes().to_ascii_lowercase()[..]);
+        let database = self.database.number();
+        let event = &event.as_bytes().to_ascii_lowercase()[..];
         for (flag, kind, subject, message) in
             [(KEYSPACE, "keyspace", key, event), (KEYEVENT, "keyevent", event, key)]
         {

@@ -62,7 +62,8 @@ struct Parts {
 impl PatchedString {
     /// Hashes the string, but does not copy it.
     pub(in crate::kv) fn new(base: Bytes) -> PatchedString {
-        let (len, page_hashes) = (base.len(), hash_pages(&base));
+        let len = base.len();
+        let page_hashes = hash_pages(&base);
         PatchedString::of_parts(Parts::new(base), len, page_hashes, len, None)
     }
 

@@ -103,7 +103,8 @@ impl Claim {
             free_bytes.saturating_add(left_bytes / PENDING_SHARE_DIVISOR) / PENDING_BYTES
         };
         let all_left_bytes = self.limit.reserve_bytes.saturating_sub(self.start.used_bytes);
-        let (count_max, idle_count_max) = (count(self.left_bytes()), count(all_left_bytes));
+        let count_max = count(self.left_bytes());
+        let idle_count_max = count(all_left_bytes);
         Deliveries { count: 0, count_max, idle_count_max }
     }
 }
@@ -210,7 +211,8 @@ impl Databases {
     /// without that, so texts get only the first half of the reserve.
     pub(in crate::kv) fn may_keep_text(&mut self, call: &ScriptCall) -> bool {
         let ScriptSource::Text(text) = &call.source else { return true };
-        let (limit, bytes) = (call.limits.store_limit(), (OVERHEAD_BYTES + text.len()) as u64);
+        let limit = call.limits.store_limit();
+        let bytes = (OVERHEAD_BYTES + text.len()) as u64;
         let claim = self.open_claim(Scope::Store, limit);
         if !claim.is_full() || self.scripts.contains(&call.digest) {
             return true;

@@ -50,7 +50,8 @@ fn list(elements: usize) -> Collection {
 /// Each kind of value replaces each other kind, with and without a deadline.
 #[test]
 fn the_hash_and_the_sizes_follow_every_write() {
-    let (mut applier, key) = (Applier::new(ClusterVersion::V6), Bytes::from("key"));
+    let mut applier = Applier::new(ClusterVersion::V6);
+    let key = Bytes::from("key");
     applier.fill(3, None);
     let lengths = [None, Some(0), Some(33), Some(600), Some(700)];
     for length in lengths.iter().flat_map(|old| lengths.iter().flat_map(move |new| [old, new])) {
@@ -94,7 +95,8 @@ fn a_large_collection_is_set_aside_however_it_is_removed() {
     ];
     for (collection, is_large) in [(list(3000), true), (list(3), false)] {
         for (now_ms, remove) in removals {
-            let (mut applier, key) = (Applier::new(ClusterVersion::V6), Bytes::from("key"));
+            let mut applier = Applier::new(ClusterVersion::V6);
+            let key = Bytes::from("key");
             applier.apply(0, |it, entry| {
                 it.put_collection(entry, &key, collection.clone(), Some(LogTime(9)))
             });
@@ -139,7 +141,8 @@ fn keys_with_one_deadline_expire_at_once_and_are_removed_in_key_order() {
 
 /// A packed string, a long string, and a list with short and long elements.
 fn values_to_defragment() -> Databases {
-    let (mut applier, mut list) = (Applier::new(ClusterVersion::V6), List::default());
+    let mut applier = Applier::new(ClusterVersion::V6);
+    let mut list = List::default();
     (0..400).for_each(|at| list.insert(at, &vec![at as u8; 3 * at + 1]));
     applier.fill(40, None);
     applier.apply(0, |store, entry| {
@@ -168,7 +171,8 @@ fn defragment(databases: &mut Databases) -> usize {
 
 #[test]
 fn defragmenting_moves_every_value_in_small_steps_and_changes_no_state() {
-    let (mut databases, expected) = (values_to_defragment(), values_to_defragment());
+    let mut databases = values_to_defragment();
+    let expected = values_to_defragment();
     let before = addresses(&databases);
     assert!(defragment(&mut databases) > 30);
     assert!(addresses(&databases).iter().zip(&before).all(|(new, old)| new != old));

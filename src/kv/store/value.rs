@@ -113,7 +113,8 @@ impl<'a> StoredString<'a> {
     /// A copy of a range within the string.
     pub(in crate::kv) fn copy_range(self, range: Range<usize>) -> Bytes {
         let mut copy = ByteView::with_size(range.len());
-        let (mut buffer, mut end) = (copy.get_mut().expect("a new buffer is not shared"), 0);
+        let mut buffer = copy.get_mut().expect("a new buffer is not shared");
+        let mut end = 0;
         self.for_each_piece(range, |piece| {
             buffer[end..end + piece.len()].copy_from_slice(piece);
             end += piece.len();

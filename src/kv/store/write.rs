@@ -46,7 +46,8 @@ impl Store {
         length: usize,
         edits: &[Edit<'_>],
     ) {
-        let (found, lease) = (self.find(key), self.lease_of(key));
+        let found = self.find(key);
+        let lease = self.lease_of(key);
         let deadline = found.and_then(|found| found.deadline);
         let old = match found.map(|found| found.value) {
             Some(Value::String(string)) => string,

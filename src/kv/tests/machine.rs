@@ -87,9 +87,13 @@ fn different_states_have_different_hashes() {
 #[test]
 fn only_a_change_with_a_large_value_shares_the_entrys_memory() {
     for version in versions() {
-        let (key, long, short) = ("k".repeat(30), "v".repeat(1000), "v".repeat(30));
+        let key = "k".repeat(30);
+        let long = "v".repeat(1000);
+        let short = "v".repeat(30);
         let set = |value: &str, condition, expiry| {
-            let (key, value, answer) = (bytes(&key), bytes(value), SetReply::Done);
+            let key = bytes(&key);
+            let value = bytes(value);
+            let answer = SetReply::Done;
             Proposal::from(Command::Set { key, value, condition, expiry, answer })
         };
         let past = Expiry::Set(Deadline::At(0));
@@ -101,7 +105,8 @@ fn only_a_change_with_a_large_value_shares_the_entrys_memory() {
         let mut machine = machine_at(version);
         for (write, shares) in writes {
             let index = machine.applied_index() + 1;
-            let (entry, mut changes) = (tagged(request(index), write), Vec::new());
+            let entry = tagged(request(index), write);
+            let mut changes = Vec::new();
             machine.apply_encoded(index, 1, &entry, &mut changes);
             assert_eq!(changes.len(), 1, "entry {index}");
             assert_eq!(entry.ref_count() > 1, shares, "entry {index}");

@@ -40,7 +40,9 @@ fn pairs(outcome: Reply) -> Result<usize, Reply> {
 
 /// Follows the cursors to the end. Returns the keys, and the number of pages.
 fn follow(pairs_max: usize, mut run: impl FnMut(Query) -> Reply) -> (Vec<Reply>, usize) {
-    let (mut keys, mut pages, mut cursor) = (Vec::new(), 0, bytes("0"));
+    let mut keys = Vec::new();
+    let mut pages = 0;
+    let mut cursor = bytes("0");
     loop {
         let from = cursor_start(&cursor).expect("a valid cursor");
         let page = run(range(from, RangeLimit::Page(pairs_max)));
@@ -48,7 +50,8 @@ fn follow(pairs_max: usize, mut run: impl FnMut(Query) -> Reply) -> (Vec<Reply>,
         let [Reply::Value(next), Reply::List(list)] = &page[..] else { panic!("{page:?}") };
         assert!(list.len() <= 2 * pairs_max);
         keys.extend(list.iter().step_by(2).cloned());
-        (pages, cursor) = (pages + 1, next.clone());
+        pages = pages + 1;
+        cursor = next.clone();
         if cursor == bytes("0") {
             return (keys, pages);
         }

@@ -261,7 +261,8 @@ fn the_snapshot_encoding_is_stable() {
 }
 
 pub(super) fn records(item: &[u8]) -> Vec<Record<'_>> {
-    let (mut rest, mut records) = (item, Vec::new());
+    let mut rest = item;
+    let mut records = Vec::new();
     while !rest.is_empty() {
         let (record, after) = postcard::take_from_bytes(rest).expect("a record");
         records.push(record);
@@ -292,7 +293,8 @@ pub(super) fn restore_crafted(item: &[u8]) -> Result<StateMachine, RestoreError>
 #[test]
 fn crafted_records_are_refused() {
     let pair = |key: &'static str, version, deadline_ms: Option<u64>| {
-        let (key, value) = (ByteSlice(key.as_bytes()), ByteSlice(b"v"));
+        let key = ByteSlice(key.as_bytes());
+        let value = ByteSlice(b"v");
         Record::Pair { key, value, version, deadline: deadline_ms.map(Into::into) }
     };
     let tombstone =
@@ -457,7 +459,8 @@ fn a_mutated_snapshot_is_rejected_or_consistent() {
             accepted += 1;
             machine.store().check();
             assert_eq!(machine.state_hash(), machine.recomputed_hash());
-            let (now_ms, changes) = (machine.clock_ms().saturating_add(50), Vec::new());
+            let now_ms = machine.clock_ms().saturating_add(50);
+            let changes = Vec::new();
             let mut server = Server { machine, now_ms, changes };
             server.tick(now_ms);
             for command in [increment("number"), delete("key 15"), Command::Flush] {

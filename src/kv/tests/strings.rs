@@ -216,7 +216,8 @@ fn every_query_respects_the_reply_limit() {
 #[test]
 fn a_range_over_many_expired_keys_is_deferred() {
     for version in versions() {
-        let (mut machine, mut changes) = (machine_at(version), Vec::new());
+        let mut machine = machine_at(version);
+        let mut changes = Vec::new();
         let mut entry = machine.advance_to(1, 1, 0, &mut changes);
         for number in 0..QUERY_WORK_MAX {
             machine.execute(&mut entry, 0, set_for(&number.to_string(), "v", 1).into());

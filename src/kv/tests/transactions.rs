@@ -97,7 +97,8 @@ fn expiry_between_watch_and_exec_aborts() {
 #[test]
 fn removing_an_already_expired_key_does_not_abort() {
     for version in versions() {
-        let (mut machine, mut changes) = (machine_at(version), Vec::new());
+        let mut machine = machine_at(version);
+        let mut changes = Vec::new();
         let mut entry = machine.advance_to(1, 1, 0, &mut changes);
         machine.execute(&mut entry, 0, set_for("k", "1", 1).into());
         machine.advance_to(2, 5, 0, &mut changes);
@@ -124,7 +125,8 @@ fn removing_an_already_expired_key_does_not_abort() {
 fn a_watch_from_before_the_horizon_aborts() {
     for mut server in versions().map(Server::at) {
         server.write(set("k", "1"));
-        let (missing, present) = (server.watch("missing"), server.watch("k"));
+        let missing = server.watch("missing");
+        let present = server.watch("k");
         server.write(set("missing", "1"));
         server.write(delete("missing"));
         let mut by_age = server.clone();

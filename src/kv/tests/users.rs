@@ -142,7 +142,8 @@ fn a_recreated_user_does_not_inherit_the_requests_of_the_deleted_one() {
     for version in versions_since(ClusterVersion::V6) {
         let mut server = Server::raised_to(version);
         server.change(set_user("ana", "on ~* +@all"));
-        let (id, revision) = (server.user("ana").id(), server.revision("ana"));
+        let id = server.user("ana").id();
+        let revision = server.revision("ana");
         assert_eq!(server.change(delete_users(&["ana", "nobody", "ana"])), Reply::Integer(1));
         server.change(set_user("ana", "on ~* +@all"));
         assert_ne!(server.user("ana").id(), id);
@@ -308,7 +309,8 @@ fn users_are_counted_across_the_items_of_a_snapshot() {
 #[test]
 fn a_snapshot_with_impossible_users_is_rejected() {
     let item = items(&with_users().machine).concat();
-    let (mut records, mut rest) = (Vec::<Record<'_>>::new(), &item[..]);
+    let mut records = Vec::<Record<'_>>::new();
+    let mut rest = &item[..];
     while let Ok((record, after)) = postcard::take_from_bytes(rest) {
         records.push(record);
         rest = after;

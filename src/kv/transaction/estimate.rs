@@ -55,7 +55,8 @@ fn charged_bytes(statement: &Statement) -> usize {
 
 /// Whether the sum for the statements may exceed `bytes_max`.
 fn may_handle_more(databases: &Databases, statements: &[Statement], bytes_max: usize) -> bool {
-    let (mut total_bytes, mut added_bytes) = (0_usize, 0_usize);
+    let mut total_bytes = 0_usize;
+    let mut added_bytes = 0_usize;
     for statement in statements {
         let action = &statement.action;
         if action.needs_space() {

@@ -195,7 +195,8 @@ impl Users {
         }
         let user = self.revised(index, &name, user);
         // `default` is exempt, so that a full table cannot keep authentication off.
-        let (old_bytes, bytes) = (old.map_or(0, |old| size(&name, old)), size(&name, &user));
+        let old_bytes = old.map_or(0, |old| size(&name, old));
+        let bytes = size(&name, &user);
         let is_too_big = bytes > old_bytes && self.0.bytes - old_bytes + bytes > USERS_BYTES_MAX;
         if is_too_big && *name != *DEFAULT_USER {
             return Err(UsersError::UsersTooBig);
@@ -207,7 +208,8 @@ impl Users {
     /// Gives the new definition of a user its id and its revision.
     fn revised(&self, index: u64, name: &[u8], mut user: User) -> User {
         let Some(old) = self.get(name) else {
-            (user.id, user.revision) = (index, index);
+            user.id = index;
+            user.revision = index;
             return user;
         };
         // Connections that never authenticated lose the rights of `default`.

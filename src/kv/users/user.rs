@@ -112,9 +112,13 @@ impl User {
         match rule {
             Rule::On => self.is_enabled = true,
             Rule::Off => self.is_enabled = false,
-            Rule::NoPassword => (self.accepts_any_password, self.passwords) = (true, Vec::new()),
+            Rule::NoPassword => {
+                self.accepts_any_password = true;
+                self.passwords = Vec::new();
+            }
             Rule::ResetPasswords => {
-                (self.accepts_any_password, self.passwords) = (false, Vec::new());
+                self.accepts_any_password = false;
+                self.passwords = Vec::new();
             }
             Rule::AddPassword(hash) => {
                 self.accepts_any_password = false;
@@ -148,7 +152,8 @@ impl User {
     fn add_keys(&mut self, mut keys: KeyPattern) -> Result<(), UsersError> {
         let position = self.key_patterns.iter().position(|it| it.pattern == keys.pattern);
         if let Some(old) = position.map(|position| &self.key_patterns[position]) {
-            (keys.read, keys.write) = (keys.read || old.read, keys.write || old.write);
+            keys.read = keys.read || old.read;
+            keys.write = keys.write || old.write;
         }
         match position {
             _ if keys == KeyPattern::all() => self.key_patterns = vec![keys],
@@ -173,7 +178,8 @@ impl User {
     }
 
     fn reset_commands(&mut self, is_allowed: bool) {
-        (self.starts_with_all_commands, self.command_rules) = (is_allowed, Vec::new());
+        self.starts_with_all_commands = is_allowed;
+        self.command_rules = Vec::new();
     }
 
     /// Drops the rules that the new one overrides, so that repeated changes do not grow the list.

@@ -28,7 +28,8 @@ pub(super) struct File {
 }
 
 pub(super) fn text(files: &Files, path: impl AsRef<Path>) -> Result<String, String> {
-    let (file, path) = (files.get(path.as_ref()), path.as_ref().display());
+    let file = files.get(path.as_ref());
+    let path = path.as_ref().display();
     let file = file.ok_or_else(|| format!("{path} is missing"))?;
     String::from_utf8(file.bytes.clone()).map_err(|_| format!("{path} is not UTF-8"))
 }

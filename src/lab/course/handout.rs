@@ -80,7 +80,8 @@ pub(super) fn prepare(
 ) -> Result<(), String> {
     add_workspace(files)?;
     for (function, skeleton) in exercise.functions() {
-        let (file, name) = (&function.file, &function.name);
+        let file = &function.file;
+        let name = &function.name;
         let edited = source::replace_body(&text(files, file)?, name, skeleton);
         put(files, file, edited.ok_or_else(|| format!("{file} has no single function `{name}`"))?);
     }
@@ -129,7 +130,8 @@ fn shorten(files: &mut Files, exercise: &Exercise) -> Result<(), String> {
     let unrelated = if exercise.name == "snapshots" { "reads" } else { "snapshots" };
     for module in OMITTED_TESTS.iter().chain([&unrelated]) {
         let path = Path::new("tests/raft/paper").join(module);
-        let (parent, name) = (path.with_file_name("mod.rs"), path.file_name().unwrap_or_default());
+        let parent = path.with_file_name("mod.rs");
+        let name = path.file_name().unwrap_or_default();
         let edited = text(files, &parent)?.replace(&format!("mod {};\n", name.display()), "");
         put(files, parent, edited);
         files.retain(|file, _| !file.with_extension("").starts_with(&path));

@@ -10,7 +10,8 @@ pub(super) fn merge(files: &mut Files, path: &Path) -> Result<String, String> {
     let source = text(files, path)?;
     files.remove(path);
     let (source, _) = source.split_once("\n#[cfg(test)]\nmod tests {").unwrap_or((&source, ""));
-    let (mut merged, mut explicit_path) = (String::new(), None);
+    let mut merged = String::new();
+    let mut explicit_path = None;
     for line in source.lines() {
         let declaration = line.strip_suffix(';').filter(|it| !it.trim_start().starts_with("//"));
         if let Some(rest) = line.strip_prefix("#[path = \"") {

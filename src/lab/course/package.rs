@@ -61,7 +61,8 @@ pub(super) fn lock_file(project: &str) -> String {
     let mut tables = project.trim_end().split("\n\n");
     let header = tables.next().unwrap_or_default();
     let packages: Vec<&str> = tables.collect();
-    let (mut kept, mut pending) = (BTreeSet::new(), vec!["raft-mini"]);
+    let mut kept = BTreeSet::new();
+    let mut pending = vec!["raft-mini"];
     while let Some(dependency) = pending.pop() {
         // The version is given only if the project uses several.
         let (name, version) = dependency.split_once(' ').unwrap_or((dependency, ""));

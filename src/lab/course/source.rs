@@ -8,7 +8,8 @@ use crate::lab::tokens::{Token, tokenize};
 pub(super) fn replace_body(source: &str, name: &str, code: &str) -> Option<String> {
     let bytes = Body::find(source, name)?.bytes;
     let indent = indent_at(source, bytes.end - 1);
-    let (before, after) = (&source[..bytes.start], &source[bytes.end..]);
+    let before = &source[..bytes.start];
+    let after = &source[bytes.end..];
     let code: String = code.lines().map(|line| format!("{indent}    {line}\n")).collect();
     Some(format!("{before}{{\n{code}{indent}}}{after}"))
 }
@@ -28,7 +29,8 @@ pub(super) fn apply(source: &str, edit: &Edit) -> Option<String> {
     let indent = indent.strip_suffix(indent_at(first_line, 0)).unwrap_or(indent);
 
     let mut edited = String::new();
-    let (mut copied, mut position) = (0, line_start(source, rest[0].offset));
+    let mut copied = 0;
+    let mut position = line_start(source, rest[0].offset);
     for run in edit.lines.chunk_by(|a, b| a.starts_with(' ') == b.starts_with(' ')) {
         let (added, old): (Vec<&str>, Vec<&str>) = run.iter().partition(|it| it.starts_with('+'));
         let old_tokens;

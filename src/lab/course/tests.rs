@@ -32,7 +32,8 @@ fn read_all(directory: &Path) -> String {
 #[test]
 fn every_function_of_an_exercise_exists_and_is_documented() {
     for (function, _) in Exercise::ALL.iter().flat_map(Exercise::functions) {
-        let (text, name) = (read(&function.file), &function.name);
+        let text = read(&function.file);
+        let name = &function.name;
         let Some(body) = Body::find(&text, name) else {
             panic!("{} has no `{name}`: update src/lab/course/exercises", function.file);
         };

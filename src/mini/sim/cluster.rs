@@ -93,7 +93,8 @@ impl Disk {
             self.log = vec![base.last];
         }
         for id in write.entries.iter().map(|entry| entry.id) {
-            let (first, last) = (self.log[0], self.log[self.log.len() - 1]);
+            let first = self.log[0];
+            let last = self.log[self.log.len() - 1];
             ensure!(first.index < id.index && id.index <= last.index.next(), MATCHING,
                 blame "take_write begin_after", at id,
                 "entry {id} is written to a disk whose log runs from {first} to {last}");
@@ -113,14 +114,16 @@ impl Server {
             disk.hard_state = HardState { current_term: snapshot.last.term, voted_for: None };
         }
         let entries = disk.log[1..].iter().map(|&id| history.entry(id).clone()).collect();
-        let (hard_state, snapshot_bytes) = (disk.hard_state, SNAPSHOT.len() as u64);
+        let hard_state = disk.hard_state;
+        let snapshot_bytes = SNAPSHOT.len() as u64;
         let recovered = Recovered { hard_state, snapshot, snapshot_bytes, entries };
         let members = history.members_at(snapshot.last).clone();
         let mut raft = Raft::new(id, members, options(), recovered, (seed * 8 + id.0).into());
         for peer in history.members_at(EntryId::ZERO).peers_of(id) {
             raft.connected(peer, ConnectionId(0));
         }
-        let (applied, observer) = (snapshot.last.index, Observer::default());
+        let applied = snapshot.last.index;
+        let observer = Observer::default();
         Server { raft, disk, write: None, file: Vec::new(), received: None, applied, observer }
     }
 
@@ -207,7 +210,8 @@ impl Cluster {
             return Ok(());
         }
         self.now = step.number;
-        let (slot, sent_from) = (step.server.0 as usize - 1, self.network.len());
+        let slot = step.server.0 as usize - 1;
+        let sent_from = self.network.len();
         run::begin_step(step, || replay::Frame::begin(self, step, packet));
         let result = self.execute_checked(slot, step, packet.map(|it| self.network[it].clone()));
         run::end_step(&self.servers[slot].raft, &self.network[sent_from..]);
@@ -215,7 +219,8 @@ impl Cluster {
     }
 
     fn execute_checked(&mut self, slot: usize, step: Step, packet: Option<Packet>) -> Check {
-        let (old, sent_from) = (self.view(slot), self.network.len());
+        let old = self.view(slot);
+        let sent_from = self.network.len();
         self.give_input(step, packet.as_ref(), &old)?;
         let new = self.view(slot);
         let input = rules::Input { step, packet: packet.as_ref(), old: &old, new: &new };
@@ -228,7 +233,8 @@ impl Cluster {
         server.write = server.write.take().or_else(|| server.raft.take_write(BATCH_BYTES_MAX));
         server.raft.take_events();
         self.send(slot)?;
-        let (server, sent) = (&mut self.servers[slot], &self.network[sent_from..]);
+        let server = &mut self.servers[slot];
+        let sent = &self.network[sent_from..];
         run::check_rules(|| rules::check_output(server, &input, sent));
         Ok(())
     }
@@ -337,7 +343,8 @@ impl Cluster {
                         let rest = &SNAPSHOT[chunk.offset_bytes as usize..];
                         chunk.data = Bytes(rest[..chunk.length_bytes as usize].into());
                     }
-                    let (kind, serial) = (replay::kind(&message), (self.now, position));
+                    let kind = replay::kind(&message);
+                    let serial = (self.now, position);
                     self.network.push(Packet { from, to, kind, serial, message });
                     position += 1;
                 }
@@ -348,7 +355,8 @@ impl Cluster {
 
     fn view(&self, slot: usize) -> View {
         let raft = &self.servers[slot].raft;
-        let (status, base) = (raft.status(), raft.log().base().index.0 as usize);
+        let status = raft.status();
+        let base = raft.log().base().index.0 as usize;
         let mut log = self.history.committed.clone();
         log.resize(base, Term::ZERO);
         for index in base as u64..status.last_index.0 + 1 {

@@ -89,7 +89,10 @@ fn main() -> ExitCode {
 }
 
 fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
-    let (mut seeds, mut mode, mut recording, mut blames) = (None, Mode::Quiet, None, true);
+    let mut seeds = None;
+    let mut mode = Mode::Quiet;
+    let mut recording = None;
+    let mut blames = true;
     while let Some(flag) = words.next() {
         let mut value = || words.next().ok_or(format!("{flag} needs a value"));
         match flag.as_str() {

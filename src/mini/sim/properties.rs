@@ -106,7 +106,8 @@ impl History {
     /// Checks what an input has changed at one server.
     pub fn check_state(&mut self, servers: &[Server], input: &Input) -> Check {
         let Input { old, new, .. } = *input;
-        let (id, term) = (new.id, new.term);
+        let id = new.id;
+        let term = new.term;
         let is_new_leader = new.is_leader() && !old.is_leader();
         if is_new_leader {
             let first = *self.leaders.entry(term).or_insert(id);
@@ -128,11 +129,13 @@ impl History {
 
     /// If an id always has the same content and predecessor, Log Matching follows by induction.
     fn check_log(&mut self, server: &Server, old: &View, new: &View) -> Check {
-        let (name, log) = (new.id, server.raft.log());
+        let name = new.id;
+        let log = server.raft.log();
         let unchanged = old.log.iter().zip(&new.log).take_while(|(a, b)| a == b).count();
         let from = new.first_index.max(Index(unchanged as u64));
         for entry in log.slice(from, usize::MAX) {
-            let (id, previous) = (entry.id, new.id_at(entry.id.index.previous()));
+            let id = entry.id;
+            let previous = new.id_at(entry.id.index.previous());
             if !self.entries.contains_key(&id) {
                 let members = match &entry.payload {
                     Payload::Membership(members) => members.clone(),
@@ -147,14 +150,16 @@ impl History {
             ensure!(original.entry == entry, MATCHING, blame "append_as_leader", at id,
                 "{name} has an entry {id} that differs from an earlier entry with that id");
         }
-        let (expected, members) = (self.members_at(new.last()), log.membership());
+        let expected = self.members_at(new.last());
+        let members = log.membership();
         ensure!(members == expected, MEMBERSHIP, blame "restore_from merge_entries",
             "{name} takes {members} as the voters, but by its log they are {expected}");
         Ok(())
     }
 
     fn check_commit(&mut self, servers: &[Server], view: &View) -> Check {
-        let (name, id) = (view.id, view.id_at(view.commit_index));
+        let name = view.id;
+        let id = view.id_at(view.commit_index);
         let shared = view.id_at(id.index.min(self.last_committed().index));
         let earlier = EntryId::new(self.committed[shared.index.0 as usize], shared.index);
         ensure!(shared == earlier, STATE_MACHINE_SAFETY,
@@ -184,7 +189,9 @@ impl History {
     }
 
     pub fn check_apply(&self, server: &Server, entry: &Entry) -> Check {
-        let (name, id, applied) = (server.raft.id(), entry.id, server.applied);
+        let name = server.raft.id();
+        let id = entry.id;
+        let applied = server.applied;
         ensure!(id.index == applied.next(), STATE_MACHINE_SAFETY,
             blame "take_committed_entries restore_from", at id,
             "{name} applies entry {id} to a state machine that is at index {applied}");
@@ -197,7 +204,8 @@ impl History {
     /// A local read sees the state at `applied`. Another server's read sees its read index.
     pub fn check_read(&mut self, read: &ReadOutcome, applied: Option<Index>) -> Check {
         let ReadOutcome::Ready { read, index } = *read else { return Ok(()) };
-        let (seen, required) = (applied.unwrap_or(index), self.reads[&(read.0 as u32)]);
+        let seen = applied.unwrap_or(index);
+        let required = self.reads[&(read.0 as u32)];
         ensure!(seen >= required.index, FRESH_READ, blame "is_confirmed request_read_for",
             at required, "a read sees the state at index {seen}, but entry {required} was \
             committed before the read began");

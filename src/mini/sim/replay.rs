@@ -22,7 +22,8 @@ pub struct Frame {
 
 impl Frame {
     pub fn begin(cluster: &Cluster, step: Step, received: Option<usize>) -> Frame {
-        let (id, raft) = (step.server, cluster.server(step.server).raft.clone());
+        let id = step.server;
+        let raft = cluster.server(step.server).raft.clone();
         let text = match step.action {
             Action::Tick => format!("One tick passes at {id}"),
             Action::Timeout if raft.is_leader() => format!("A heartbeat interval passes at {id}"),
@@ -56,7 +57,8 @@ impl Frame {
 
     pub fn end(&mut self, raft: &Raft, sent: &[Packet]) {
         self.effects = effects(&self.raft, raft);
-        (self.raft, self.sent) = (raft.clone(), sent.to_vec());
+        self.raft = raft.clone();
+        self.sent = sent.to_vec();
     }
 
     pub fn sentence(&self) -> String {
@@ -76,11 +78,16 @@ impl Frame {
 
 /// Compares states, because a core that is being written may not record its events yet.
 fn effects(before: &Raft, after: &Raft) -> Vec<String> {
-    let (old, new, last) = (before.status(), after.status(), after.log().last());
-    let (old_last, is_new_term) = (before.log().last(), old.term != new.term);
+    let old = before.status();
+    let new = after.status();
+    let last = after.log().last();
+    let old_last = before.log().last();
+    let is_new_term = old.term != new.term;
     let is_new_vote = is_new_term || old.voted_for != new.voted_for;
     let vote = new.voted_for.filter(|&it| is_new_vote && it != new.id);
-    let (durable, commit, members) = (new.durable_index, new.commit_index, after.membership());
+    let durable = new.durable_index;
+    let commit = new.commit_index;
+    let members = after.membership();
     let effects = [
         (
             old.role != new.role || is_new_term,
@@ -166,8 +173,10 @@ fn label(message: &Message) -> Label {
 }
 
 fn server(raft: &Raft, marked: Option<EntryId>) -> String {
-    let (status, (elapsed_ticks, timeout_ticks)) = (raft.status(), raft.election_timer_ticks());
-    let (log, snapshot) = (raft.log().slice(status.first_index, usize::MAX), status.snapshot.last);
+    let status = raft.status();
+    let (elapsed_ticks, timeout_ticks) = raft.election_timer_ticks();
+    let log = raft.log().slice(status.first_index, usize::MAX);
+    let snapshot = status.snapshot.last;
     let terms = log.chunk_by(|a, b| a.id.term == b.id.term).map(|it| {
         object! { term: it[0].id.term.0, first: it[0].id.index, last: it[it.len() - 1].id.index }
     });
@@ -177,7 +186,8 @@ fn server(raft: &Raft, marked: Option<EntryId>) -> String {
             Payload::Command(command) => ("command", command.0.escape_ascii().to_string()),
             Payload::Membership(members) => ("membership", format!("members {members}")),
         };
-        let (index, is_marked) = (entry.id.index, Some(entry.id) == marked);
+        let index = entry.id.index;
+        let is_marked = Some(entry.id) == marked;
         object! { index: index, kind: quote(kind), text: quote(&text), is_offending: is_marked }
     });
     let transfer = |it: Option<(u64, u64)>| {

@@ -85,8 +85,10 @@ pub fn check_input(server: &mut Server, input: &Input) -> Check {
 
 /// [ALL2] [C3], and that only the leader or a vote can put off an election [F2].
 fn check_receipt(server: &mut Server, input: &Input, packet: &Packet) -> Check {
-    let (Input { old, new, .. }, Packet { from, to: id, message, .. }) = (input, packet);
-    let (term, is_request) = (message.term(), matches!(message, Message::RequestVote(_)));
+    let Input { old, new, .. } = input;
+    let Packet { from, to: id, message, .. } = packet;
+    let term = message.term();
+    let is_request = matches!(message, Message::RequestVote(_));
     let is_pre_vote = matches!(message, Message::PreVote(_))
         || matches!(message, Message::PreVoteReply(reply) if reply.granted);
     let is_higher = term > old.term && !is_pre_vote && !(is_request && old.has_live_leader());
@@ -147,7 +149,9 @@ fn check_reset(raft: &Raft, function: &str) -> Check {
 
 /// [F2] [C4]
 fn check_ticks(server: &Server, &Input { step, old, new, .. }: &Input) -> Check {
-    let (id, members, timeout) = (step.server, server.raft.membership(), old.timer.1);
+    let id = step.server;
+    let members = server.raft.membership();
+    let timeout = old.timer.1;
     let elapsed = old.timer.0 + cluster::ticks(step.action, old);
     if old.role == RoleName::Candidate && !server.disk.has_vote(old.term, id) {
         ensure!((new.role, new.timer) == (old.role, old.timer), WAITS, blame "tick_election",
@@ -164,7 +168,9 @@ fn check_ticks(server: &Server, &Input { step, old, new, .. }: &Input) -> Check 
 
 /// [RV2]
 fn check_vote(&Input { old, new, .. }: &Input, from: ServerId, request: &RequestVote) -> Check {
-    let (id, last, is_granted) = (new.id, old.last(), new.voted_for == Some(from));
+    let id = new.id;
+    let last = old.last();
+    let is_granted = new.voted_for == Some(from);
     let is_free = old.term != new.term || (old.voted_for.is_none() && old.leader.is_none());
     if is_free && request.last < last {
         ensure!(!is_granted, VOTES, blame "check_candidate is_up_to_date", at last,
@@ -182,7 +188,9 @@ fn check_vote(&Input { old, new, .. }: &Input, from: ServerId, request: &Request
 
 /// [C1] [C2]
 fn check_election(server: &Server, &Input { step, old, new, .. }: &Input) -> Check {
-    let (id, term, votes) = (new.id, new.term, &server.observer.votes);
+    let id = new.id;
+    let term = new.term;
+    let votes = &server.observer.votes;
     if new.role == RoleName::Candidate && old.role != RoleName::Candidate {
         ensure!(term == old.term.next() && new.voted_for == Some(id), VOTES,
             blame "become_candidate", "{id} campaigns without a new term and its own vote");
@@ -210,7 +218,9 @@ fn check_election(server: &Server, &Input { step, old, new, .. }: &Input) -> Che
 /// [AE2]–[AE5]
 fn check_append(server: &mut Server, input: &Input, request: &AppendEntries) -> Check {
     let Input { old, new, .. } = *input;
-    let (id, prev, last_new) = (new.id, request.prev, request.last_new_index());
+    let id = new.id;
+    let prev = request.prev;
+    let last_new = request.last_new_index();
     if !old.has(prev) {
         ensure!(new.log == old.log && new.commit_index == old.commit_index, ACCEPTS,
             blame "handle_append_entries", at prev,
@@ -234,7 +244,8 @@ fn check_ack(input: &Input, from: ServerId, reply: &AppendEntriesReply) -> Check
     let (Some(old), Some(new)) = (input.old.peer(from), input.new.peer(from)) else {
         return Ok(());
     };
-    let (id, acked) = (input.new.id, old.match_index.max(reply.match_index));
+    let id = input.new.id;
+    let acked = old.match_index.max(reply.match_index);
     ensure!(new.heard_ago_ticks == 0, TRACKS, blame "handle_append_entries_reply",
         "{id} does not count a reply as contact with {from}");
     let rejected = reply.mismatch.map(|it| it.prev_index);
@@ -245,7 +256,8 @@ fn check_ack(input: &Input, from: ServerId, reply: &AppendEntriesReply) -> Check
         at input.new.id_at(new.match_index), "{id} takes {} as the match index of {from}, which \
         has acknowledged index {acked}", new.match_index);
     if let (Some(rejected), None, None) = (rejected, old.snapshot, new.snapshot) {
-        let (next, unchanged) = (new.next_index, old.next_index.max(acked.next()));
+        let next = new.next_index;
+        let unchanged = old.next_index.max(acked.next());
         let is_stale = rejected <= acked || rejected >= old.next_index;
         ensure!(if is_stale { next == unchanged } else { next <= rejected }, TRACKS,
             blame "back_up handle_append_entries_reply", "{from} had the next index {unchanged}, \
@@ -257,8 +269,10 @@ fn check_ack(input: &Input, from: ServerId, reply: &AppendEntriesReply) -> Check
 
 /// [L1] [L2] [L4]
 fn check_leader(server: &Server, &Input { step, old, new, .. }: &Input) -> Check {
-    let (id, term, commit, members) =
-        (new.id, new.term, new.commit_index, server.raft.membership());
+    let id = new.id;
+    let term = new.term;
+    let commit = new.commit_index;
+    let members = server.raft.membership();
     if !old.is_leader() || step.action == Action::Propose {
         let next = EntryId::new(term, old.last_index.next());
         let is_noop = || server.raft.log().payload_at(next.index) == &Payload::Noop;
@@ -289,7 +303,8 @@ fn check_leader(server: &Server, &Input { step, old, new, .. }: &Input) -> Check
 
 /// The core must not believe that more is on disk than there is.
 fn check_disk(server: &Server, &Input { step, new, .. }: &Input) -> Check {
-    let (id, durable) = (new.id, new.id_at(new.durable_index));
+    let id = new.id;
+    let durable = new.id_at(new.durable_index);
     let suspects = match step.action {
         Action::Install => "begin_after restore_from",
         Action::Sync if new.has(server.observer.written.1) => "persisted take_write begin_after",
@@ -305,7 +320,8 @@ fn check_disk(server: &Server, &Input { step, new, .. }: &Input) -> Check {
 /// §8: checks a read that has finished.
 pub fn check_read(server: &mut Server, view: &View, outcome: &ReadOutcome) -> Check {
     let (ReadOutcome::Ready { read, .. } | ReadOutcome::Failed { read }) = *outcome;
-    let (id, began_in) = (view.id, read.0 as u32);
+    let id = view.id;
+    let began_in = read.0 as u32;
     let requester = server.observer.reads.remove(&began_in);
     let ReadOutcome::Ready { index, .. } = *outcome else { return Ok(()) };
     ensure!(view.is_leader(), READS_END, blame "fail_reads", "the deposed {id} confirms a read");
@@ -326,7 +342,8 @@ pub fn check_read(server: &mut Server, view: &View, outcome: &ReadOutcome) -> Ch
 /// Checks the write, the messages and the other work that an input has caused.
 pub fn check_output(server: &mut Server, input: &Input, sent: &[Packet]) -> Check {
     let Server { raft, disk, write, applied, observer, .. } = server;
-    let (id, new) = (input.new.id, input.new);
+    let id = input.new.id;
+    let new = input.new;
     if let Some(write) = write {
         if observer.written.0 != write.ticket.0 {
             let last = write.entries.last().map_or(new.id_at(new.durable_index), |it| it.id);
@@ -352,7 +369,8 @@ pub fn check_output(server: &mut Server, input: &Input, sent: &[Packet]) -> Chec
             that it is being sent", peer.next_index, peer.id);
     }
     if let Some(Message::AppendEntries(request)) = input.packet.map(|it| &it.message) {
-        let (prev, is_match) = (request.prev, input.old.has(request.prev));
+        let prev = request.prev;
+        let is_match = input.old.has(request.prev);
         let is_answer = |it: &Packet| {
             matches!(&it.message, Message::AppendEntriesReply(reply)
             if reply.heartbeat_seq == request.heartbeat_seq && reply.mismatch.is_none() == is_match)
@@ -374,8 +392,10 @@ fn check_size(entries: &[Entry], function: &str) -> Check {
 
 /// [F1] [C1] [L3]
 fn check_message(server: &mut Server, input: &Input, packet: &Packet, later: &[Packet]) -> Check {
-    let (Packet { from: id, to, message, .. }, view) = (packet, input.new);
-    let (term, disk) = (message.term(), &server.disk);
+    let Packet { from: id, to, message, .. } = packet;
+    let view = input.new;
+    let term = message.term();
+    let disk = &server.disk;
     match (message, input.packet.map(|it| &it.message)) {
         (Message::PreVoteReply(reply), Some(Message::PreVote(request))) => {
             let is_free = request.term > view.term && !input.old.has_live_leader();

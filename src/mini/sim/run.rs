@@ -127,7 +127,8 @@ pub fn run(plan: Plan, mode: Mode) -> Outcome {
 }
 
 fn execute(plan: Plan) -> Check {
-    let (mut cluster, recovers);
+    let mut cluster;
+    let recovers;
     match plan {
         Plan::Seed(seed) => {
             let mut scheduler = Scheduler::new(seed);
@@ -138,7 +139,8 @@ fn execute(plan: Plan) -> Check {
         }
         Plan::Steps(size, steps, is_wanted) => {
             OUTCOME.with_borrow_mut(|it| it.size = size);
-            (cluster, recovers) = (Cluster::new(size), is_wanted);
+            cluster = Cluster::new(size);
+            recovers = is_wanted;
             steps.into_iter().try_for_each(|step| cluster.execute(step))?;
         }
     }

@@ -35,8 +35,8 @@ impl Simulated for Cluster {
         let is_near = |it| mix.is_cut_off(it) == mix.is_cut_off(id);
         let is_led =
             raft.leader().is_some_and(|it| is_near(it) && self.server(it).raft.is_leader());
-        let (leads, backlog) =
-            (raft.is_leader(), raft.log().last_index().0.saturating_sub(raft.commit_index().0));
+        let leads = raft.is_leader();
+        let backlog = raft.log().last_index().0.saturating_sub(raft.commit_index().0);
         let timeouts = if mix.is_cut_off(id) && !leads { 2 } else { 8 };
         let can_snapshot = raft.last_applied() > raft.snapshots().newest().last.index;
         // A snapshot is most interesting if uncommitted entries follow it.
@@ -58,7 +58,8 @@ impl Simulated for Cluster {
 
     /// A delayed AppendEntries that extends the log while a snapshot waits to be installed [IS6].
     fn urgent_packet(&self, id: ServerId) -> Option<usize> {
-        let (raft, (_, snapshot)) = (&self.server(id).raft, self.server(id).received?);
+        let raft = &self.server(id).raft;
+        let (_, snapshot) = self.server(id).received?;
         self.network.iter().position(|packet| {
             matches!(&packet.message, Message::AppendEntries(it) if packet.to == id
                 && it.term == raft.current_term() && it.prev == raft.log().last()
@@ -70,9 +71,12 @@ impl Simulated for Cluster {
 /// Ends the faults, and checks Liveness: a leader is elected, commits a new entry on every member
 /// and answers a read. The messages that were in flight are lost.
 pub fn recover(cluster: &mut Cluster) -> Check {
-    let (mut delivered, committed) = (cluster.network.len(), cluster.history.last_committed());
-    let (mut asked_in, mut reads_done) = (None, 0);
-    let (mut missing, mut suspects) = (String::new(), "");
+    let mut delivered = cluster.network.len();
+    let committed = cluster.history.last_committed();
+    let mut asked_in = None;
+    let mut reads_done = 0;
+    let mut missing = String::new();
+    let mut suspects = "";
     for _ in 0..RECOVERY_TICKS_MAX {
         for id in (1..=cluster.servers.len() as u32).map(ServerId) {
             settle(cluster, (id, Action::Tick), &mut delivered)?;

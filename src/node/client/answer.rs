@@ -35,7 +35,8 @@ fn refusal_to_reply(refusal: Refusal) -> Reply {
              a snapshot; nothing was executed, use another server",
         ),
         Refusal::NoSpace { server, space } => {
-            let (used_bytes, limit_bytes) = (space.used_bytes, space.limit_bytes);
+            let used_bytes = space.used_bytes;
+            let limit_bytes = space.limit_bytes;
             Refused::NoSpace { server: server.0, used_bytes, limit_bytes }.into()
         }
         Refusal::StoreFull { database: Some(database), used_bytes, limit_bytes } => {

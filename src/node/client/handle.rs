@@ -108,7 +108,8 @@ impl Client {
             full_since: None,
             stalled_since: None,
         });
-        let (opened, turns) = (clock::now(), InputTurns::default()); // ext::pubsub
+        let opened = clock::now();
+        let turns = InputTurns::default(); // ext::pubsub
         Client {
             id,
             address,
@@ -311,7 +312,8 @@ impl Client {
             state.full_since.get_or_insert(now);
             return Flushed::Stalled;
         }
-        (state.full_since, state.stalled_since) = (None, None);
+        state.full_since = None;
+        state.stalled_since = None;
         let connection = &state.connection;
         if connection.is_closed() {
             self.socket.shut_down(Shutdown::Both); // also ends a blocking read

@@ -119,7 +119,8 @@ impl Output {
     }
 
     pub fn size(&self) -> OutputBuffer {
-        let (unsent_bytes, values) = (self.unsent_bytes(), self.values.len());
+        let unsent_bytes = self.unsent_bytes();
+        let values = self.values.len();
         OutputBuffer { unsent_bytes, copied_bytes: unsent_bytes - self.values_bytes, values }
     }
 
@@ -175,7 +176,8 @@ impl Output {
                 }
                 let (part, later) = rest.split_at(rest.len().min(count).min(bytes_max - out.len()));
                 out.extend_from_slice(part);
-                (rest, count) = (later, count - part.len());
+                rest = later;
+                count = count - part.len();
             }
             count == 0
         };

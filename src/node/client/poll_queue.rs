@@ -38,7 +38,10 @@ pub struct PollQueue {
 
 impl PollQueue {
     pub fn new(waker: Option<Waker>, thread: LazyThread) -> Arc<PollQueue> {
-        let ((sender, events), (may_sleep, clients, turns)) = (unbounded(), Default::default());
+        let (sender, events) = unbounded();
+        let may_sleep = Default::default();
+        let clients = Default::default();
+        let turns = Default::default();
         Arc::new(PollQueue { sender, events, waker, may_sleep, clients, turns, thread })
     }
 

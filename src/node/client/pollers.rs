@@ -140,7 +140,8 @@ mod tests {
 
     #[test]
     fn a_batch_waits_only_for_threads_that_are_awake_and_not_for_long() {
-        let (pollers, now) = (awake(2), Instant::now());
+        let pollers = awake(2);
+        let now = Instant::now();
         assert_eq!(offer(&pollers, "GRANT", now), Some(BATCH_DELAY_MAX));
         assert_eq!(offer(&pollers, "GRANT", now + BATCH_DELAY_MAX), Some(Duration::ZERO));
         pollers.get(0).may_sleep.store(true, SeqCst);
@@ -149,7 +150,8 @@ mod tests {
 
     #[test]
     fn renewals_wait_but_delay_no_other_request() {
-        let (pollers, now) = (awake(1), Instant::now());
+        let pollers = awake(1);
+        let now = Instant::now();
         assert_eq!(offer(&pollers, "GRANT", now), None);
         assert_eq!(offer(&pollers, "renew", now), Some(RENEWAL_DELAY));
         assert_eq!(offer(&pollers, "GRANT", now), Some(Duration::ZERO));

@@ -38,7 +38,9 @@ struct Table {
 
 impl Clients {
     pub fn new(connections_max: usize, ids: ClientIds, slow_reads: Arc<SlowReads>) -> Clients {
-        let (accepted, leaves_answers, table) = Default::default();
+        let accepted = Default::default();
+        let leaves_answers = Default::default();
+        let table = Default::default();
         let own_requests = Callers::new();
         Clients { connections_max, accepted, own_requests, leaves_answers, ids, slow_reads, table }
     }
@@ -87,7 +89,8 @@ impl Clients {
         if answers.is_empty() {
             return Vec::new();
         }
-        let (mut clients, now) = (Vec::with_capacity(answers.len()), clock::now());
+        let mut clients = Vec::with_capacity(answers.len());
+        let now = clock::now();
         let mut answers = answers.into_iter().peekable();
         while let Some(id) = answers.peek().map(|answered| answered.client) {
             let consecutive = std::iter::from_fn(|| answers.next_if(|next| next.client == id));

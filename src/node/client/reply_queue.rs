@@ -312,7 +312,8 @@ impl ReplyQueue {
     /// Whether the client has left too much unread to be sent a message that it has not asked for.
     pub fn is_too_slow(&self, limit: BacklogLimit) -> bool {
         // What waits behind a pending reply counts too.
-        let (budget, bytes) = (self.budget(), self.output.unsent_bytes() + self.places_bytes);
+        let budget = self.budget();
+        let bytes = self.output.unsent_bytes() + self.places_bytes;
         let (bytes_max, fair_bytes) = match limit {
             BacklogLimit::Share(bytes) => (SUBSCRIBER_BACKLOG_BYTES_MAX, bytes),
             BacklogLimit::Fixed(bytes) => (bytes, bytes),
@@ -338,7 +339,8 @@ impl ReplyQueue {
 
     /// Measures the latency of this unanswered request from `start`, or else from now.
     pub fn restart_latency(&mut self, slot: Slot, start: Option<Instant>) {
-        let (offset, now) = (self.offset(slot), self.meter.now());
+        let offset = self.offset(slot);
+        let now = self.meter.now();
         if let Some(arrival) = &mut self.places[offset].arrival {
             arrival.at = start.unwrap_or(now);
         }
@@ -472,7 +474,8 @@ impl ReplyQueue {
             self.finish(arrival, response.as_ref());
         }
         self.held_messages = VecDeque::new();
-        (self.places_bytes, self.places_shared_bytes) = (0, 0);
+        self.places_bytes = 0;
+        self.places_shared_bytes = 0;
         self.output = self.output.empty();
     }
 
@@ -498,11 +501,11 @@ impl ReplyQueue {
             self.finish(arrival, Some(&response));
             self.first_slot += 1;
             self.places_bytes -= bytes;
-            let (earlier_bytes, mut protocol) =
-                (self.output.unsent_bytes(), self.audible(protocol));
+            let earlier_bytes = self.output.unsent_bytes();
+            let mut protocol = self.audible(protocol);
             if self.repeated_requests > 0 && arrival.is_some() {
-                (self.repeated_requests, protocol) =
-                    (self.repeated_requests - 1, Protocol::Silence);
+                self.repeated_requests = self.repeated_requests - 1;
+                protocol = Protocol::Silence;
                 self.is_mute |= matches!(response, Response::Reply(Reply::Error(_)));
             }
             match response {

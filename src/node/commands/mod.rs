@@ -35,8 +35,8 @@ pub fn execute(node: &Node, client: &Client, command: &ServerCommand) -> Reply {
             query @ (Introspection::ClientList | Introspection::SelectedClients(_)),
         ) => introspect::answer(node, client, query),
         ServerCommand::Introspect(query) => {
-            let (reply, bytes_max) =
-                (introspect::answer(node, client, query), node.config.limits.reply_bytes);
+            let reply = introspect::answer(node, client, query);
+            let bytes_max = node.config.limits.reply_bytes;
             if reply.heap_bytes() > bytes_max { Reply::reply_too_big(bytes_max) } else { reply }
         }
         ServerCommand::Admin(command) => admin::execute(node, client, command),

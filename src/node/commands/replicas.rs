@@ -20,7 +20,8 @@ const INTERVAL_MAX: Duration = Duration::from_millis(STATE_HASH_EVERY_MS / 4);
 /// says whether this server's own disk must have them too.
 pub fn wait(node: &Node, wanted: usize, on_disk: Option<bool>, wait_ms: u64) -> Reply {
     let wait_max = Duration::from_millis(wait_ms.min(node.config.limits.request_deadline_ms));
-    let (deadline, mut interval) = (Instant::now() + wait_max, Duration::from_millis(1));
+    let deadline = Instant::now() + wait_max;
+    let mut interval = Duration::from_millis(1);
     let index = node.server.read(|server| server.raft().commit_index());
     loop {
         let (replicas, is_local, is_stopping) = node.server.read(|server| {

@@ -14,7 +14,8 @@ use crate::server::{Server, Unhealthy};
 
 /// The server's state at one moment.
 pub fn status(node: &Node) -> StatusReport {
-    let (cluster, connections) = (node.config.cluster.clone(), node.clients.count() as u64);
+    let cluster = node.config.cluster.clone();
+    let connections = node.clients.count() as u64;
     node.server.read(|server| report(server, cluster, connections))
 }
 
@@ -30,7 +31,8 @@ pub fn status_lines(node: &Node) -> Vec<String> {
 }
 
 pub fn with_details(node: &Node) -> (StatusReport, StatusDetails) {
-    let (cluster, connections) = (node.config.cluster.clone(), node.clients.count() as u64);
+    let cluster = node.config.cluster.clone();
+    let connections = node.clients.count() as u64;
     let (report, mut details) =
         node.server.read(|server| (report(server, cluster, connections), details(server)));
     let members = node.peers.members().into_iter().chain([node.config.member().clone()]);
@@ -45,7 +47,8 @@ pub fn with_details(node: &Node) -> (StatusReport, StatusDetails) {
 }
 
 fn details(server: &Server) -> StatusDetails {
-    let (raft, version) = (server.raft(), server.cluster().version());
+    let raft = server.raft();
+    let version = server.cluster().version();
     let replicas = server.running_replicas().filter(|it| raft.learner() != Some(*it));
     let members = raft.membership().servers().chain(raft.learner()).chain(replicas);
     let is_awaited = |member: &ServerId| {
@@ -53,7 +56,8 @@ fn details(server: &Server) -> StatusDetails {
     };
     let is_admitted =
         |id: &u32| server.roster().is_admitted(*id) && !raft.membership().contains(ServerId(*id));
-    let (records, budget) = (server.cluster().member_budgets(), server.cluster().budget_in_force());
+    let records = server.cluster().member_budgets();
+    let budget = server.cluster().budget_in_force();
     let memory_of = |id: &u32| records.get(*id).map(|it| it.budget.memory_bytes);
     let entry_memory_bytes = budget.map(|it| it.memory_bytes);
     let (smallest, larger): (Vec<_>, Vec<_>) =
@@ -95,7 +99,8 @@ fn store_limit_details(server: &Server) -> StatusDetails {
 }
 
 pub(super) fn report(server: &Server, cluster: String, connections: u64) -> StatusReport {
-    let (raft, gateway) = (server.raft(), server.gateway());
+    let raft = server.raft();
+    let gateway = server.gateway();
     let status = raft.status();
     let is_listed = |peer: &ServerId| {
         raft.membership().contains(*peer)

@@ -22,7 +22,8 @@ impl Facts {
         self.status.cluster.clone_from(&node.config.cluster);
         self.status.connections = node.clients.count() as u64;
         // The list of problems says more about these.
-        (self.status.disk_full, self.status.memory_full) = (false, false);
+        self.status.disk_full = false;
+        self.status.memory_full = false;
         let mut lines = why(&self.status, node.config.raft.election_ms[1]);
         if let Some(ServerId(id)) = self.full_server {
             lines

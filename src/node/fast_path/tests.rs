@@ -36,7 +36,8 @@ fn only_a_few_short_tasks_are_executed_inline() {
     encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: 1 }, 1);
     let payload = Payload::Command(crate::raft::types::Command(bytes));
     let entry = Entry { id: EntryId::ZERO, timestamp: Timestamp(0), payload };
-    let (count, entry) = (INLINE_ENTRY_BYTES_MAX / entry.bytes(), Task::Apply(entry.into()));
+    let count = INLINE_ENTRY_BYTES_MAX / entry.bytes();
+    let entry = Task::Apply(entry.into());
     assert!(is_small(&batch(&entry, count)));
     assert!(!is_small(&batch(&entry, count + 1)));
     assert!(is_small(&batch(&read(Query::AppliedIndex), INLINE_TASKS_MAX)));

@@ -74,7 +74,8 @@ pub struct DescriptorLimits {
 impl DescriptorLimits {
     /// Raises the soft limit to the hard limit, and divides it.
     pub fn new(config: &ServerConfig, plan: &MemoryPlan) -> DescriptorLimits {
-        let (clients_wanted, peers) = (config.limits.connections, config.members.len() - 1);
+        let clients_wanted = config.limits.connections;
+        let peers = config.members.len() - 1;
         let has_client_tls = config.client_tls() != TlsMode::Off;
         let hard = getrlimit(Resource::Nofile).maximum;
         let _may_stay_lower = setrlimit(Resource::Nofile, Rlimit { current: hard, maximum: hard });

@@ -72,14 +72,19 @@ impl EarlySession {
     pub fn answer(&mut self, input: Input, loading: &Reply, bytes_max: usize) {
         let mut session = self.session_after_set_up();
         session.push(&self.traffic.unanswered);
-        let (mut replies, mut set_up, mut words) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut is_refused, mut is_over) = (false, input == Input::Ended);
+        let mut replies = Vec::new();
+        let mut set_up = Vec::new();
+        let mut words = Vec::new();
+        let mut is_refused = false;
+        let mut is_over = input == Input::Ended;
         while let Some(request) = session.next_request(|it| words = it.to_vec()) {
-            let (words, mut protocol) = (std::mem::take(&mut words), request.protocol);
+            let words = std::mem::take(&mut words);
+            let mut protocol = request.protocol;
             let reply = match self.judge(&mut session, request, &words, is_refused) {
                 Verdict::Wait if input != Input::Ended => return,
                 Verdict::Wait | Verdict::Refuse => {
-                    (is_refused, protocol) = (true, Protocol::FALLBACK);
+                    is_refused = true;
+                    protocol = Protocol::FALLBACK;
                     loading.clone()
                 }
                 Verdict::Close => {
@@ -109,7 +114,8 @@ impl EarlySession {
     }
 
     fn commit(&mut self, set_up: Vec<Vec<Bytes>>, replies: Vec<u8>, is_over: bool) {
-        let (mut encoded, traffic) = (Vec::new(), &mut self.traffic);
+        let mut encoded = Vec::new();
+        let traffic = &mut self.traffic;
         for words in &set_up {
             let request = Reply::List(words.iter().cloned().map(Reply::Value).collect());
             Protocol::Resp2.encode_into(&request, &mut encoded);
@@ -117,7 +123,9 @@ impl EarlySession {
         if is_over || traffic.set_up.len() + encoded.len() <= SET_UP_BYTES_MAX {
             traffic.set_up.extend(encoded);
             traffic.set_up_requests += set_up.len();
-            (traffic.unanswered, traffic.unsent, self.is_over) = (Vec::new(), replies, is_over);
+            traffic.unanswered = Vec::new();
+            traffic.unsent = replies;
+            self.is_over = is_over;
         }
     }
 

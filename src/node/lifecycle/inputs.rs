@@ -44,7 +44,8 @@ impl Inputs {
         let warnings = oddity.map(|oddity| {
             format!("the password in [auth] password_file {oddity}, which clients must send too")
         });
-        let (tls, warnings) = (tls.map(Arc::new), warnings.collect());
+        let tls = tls.map(Arc::new);
+        let warnings = warnings.collect();
         let keys = peer_secret::initial_keys(place(config.id), password.iter().flatten().next());
         let peers = PeerSecurity { tls: peer_tls(config, tls.as_ref()), keys: Arc::new(keys) };
         Ok(Inputs { tls, password, peers, warnings })

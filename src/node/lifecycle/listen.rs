@@ -93,7 +93,8 @@ pub fn warn_if_unprotected(
     needs_password: bool,
 ) {
     let has_certificates = config.tls.as_ref().is_some_and(|tls| tls.client_certificates);
-    let (tls, is_authenticated) = (config.client_tls(), needs_password || has_certificates);
+    let tls = config.client_tls();
+    let is_authenticated = needs_password || has_certificates;
     // The console is no more open than the client port.
     let has_console = config.dashboard.enabled && !clients.ip().is_loopback();
     let exposures = [
@@ -192,7 +193,8 @@ fn log_address(kind: &str, configured: &str, listener: &Listener) -> Result<(), 
 
 /// Many systems resolve their own host name to a loopback address.
 fn loopback_warning(kind: &str, configured: &str, address: SocketAddr) -> Option<String> {
-    let (ip, port) = (address.ip(), address.port());
+    let ip = address.ip();
+    let port = address.port();
     let host = naming::host(configured);
     let is_literal = host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     let is_meant = is_literal || host.to_ascii_lowercase().contains("localhost");

@@ -59,7 +59,8 @@ fn resend_ticks(election_ms: u64, deadline_ms: u64) -> u64 {
 }
 
 fn snapshot_options(config: &ServerConfig, plan: &MemoryPlan) -> raft::SnapshotOptions {
-    let (storage, log) = (&config.storage, plan.log);
+    let storage = &config.storage;
+    let log = plan.log;
     let feed_tail_bytes = limits::REPLICATED_TAIL_BYTES_MIN.min(plan.bytes(Pool::Log) / 6);
     raft::SnapshotOptions {
         log_bytes_max: log.snapshot_bytes,

@@ -97,7 +97,8 @@ pub fn open_directory(config: &ServerConfig) -> Result<DataDirectory, DirectoryE
 
 /// Repeats `open` for a while if another process has the directory.
 pub fn wait_for_lock<T>(open: impl Fn() -> Result<T, DirectoryError>) -> Result<T, DirectoryError> {
-    let (start, mut is_logged) = (Instant::now(), false);
+    let start = Instant::now();
+    let mut is_logged = false;
     loop {
         match open() {
             Err(DirectoryError::Locked { process, .. }) if start.elapsed() < LOCK_TIMEOUT => {
@@ -120,7 +121,8 @@ pub fn recover(
     let _logging = progress.log_periodically();
     rollback::check_may_start(&config.data)?;
     if let Some(origin) = &directory.identity().restored {
-        let (cluster, snapshot) = (&origin.cluster_id, origin.snapshot);
+        let cluster = &origin.cluster_id;
+        let snapshot = origin.snapshot;
         log::info!("restored from cluster={cluster}: the log continues after {snapshot}");
     }
     let snapshot_urgency = Urgency::default();
@@ -187,7 +189,9 @@ fn load_state(
         }) => ServeError::from(unreleased_version(&config.data, found)),
         error => error.into(),
     })?;
-    let (id, keys, bytes) = (file.id(), file.header().keys, file.length_bytes());
+    let id = file.id();
+    let keys = file.header().keys;
+    let bytes = file.length_bytes();
     log::info!("loaded snapshot={id} keys={keys} bytes={bytes} ms={}", start.elapsed().as_millis());
     Ok(state)
 }
@@ -205,7 +209,8 @@ fn check_log_versions(
     {
         return Ok(());
     }
-    let (disk, options) = (directory.journal_disk()?, directory.identity().journal_options(0));
+    let disk = directory.journal_disk()?;
+    let options = directory.identity().journal_options(0);
     let (log, _) = recovery::outline(&disk, &options, snapshot, &mut |_| {});
     let mut result = Ok(());
     log.read_entries(&disk, options.journal_id, &mut |entry| {
@@ -306,7 +311,8 @@ fn replay_journal(
     machine: &mut StateMachine,
 ) -> Result<(Server, ReplayWatch), ServeError> {
     let mut replay_watch = ReplayWatch::start(&config.data, outline.last().index);
-    let (skipped, start) = (read_skipped(&config.data)?, Instant::now());
+    let skipped = read_skipped(&config.data)?;
+    let start = Instant::now();
     let mut watch = replay_watch.unless_suspect_is_after(restart.compacted);
     // No client is served yet, so the cache can borrow their memory.
     let cache_bytes = plan.size(Pool::CompiledScripts) + plan.size(Pool::Clients);

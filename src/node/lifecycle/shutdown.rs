@@ -150,8 +150,8 @@ impl Shutdown<'_> {
                 // Having stepped down is not enough: a leader without a majority does that too.
                 let has_successor = |raft: &Raft| raft.leader().is_some_and(|it| it != raft.id());
                 let is_done = self.server.read(|server| has_successor(server.raft()));
-                let (outcome, ms) =
-                    (if is_done { "done" } else { "failed" }, start.elapsed().as_millis());
+                let outcome = if is_done { "done" } else { "failed" };
+                let ms = start.elapsed().as_millis();
                 log::info!("leadership transfer to={successor} {outcome} ms={ms}");
             }
             Some(Err(reason)) => log::info!("keeps its leadership until it stops: {reason}"),

@@ -70,7 +70,8 @@ struct Waiting {
 impl StartupGate {
     /// `password` is the one that `[auth] password_file` holds.
     pub fn new(progress: Progress, password: Option<Digest>, waiting_max: usize) -> StartupGate {
-        let (state, changed) = Default::default();
+        let state = Default::default();
+        let changed = Default::default();
         StartupGate { progress, password, waiting_max, state, changed }
     }
 
@@ -93,7 +94,8 @@ impl StartupGate {
             Some(admit) => admit(socket, address, EarlyTraffic::default()),
             None => {
                 let session = EarlySession::new(self.password, socket.is_sentinel);
-                let (pause_at, close_at) = (None, None);
+                let pause_at = None;
+                let close_at = None;
                 state.waiting.push(Waiting { socket, address, session, pause_at, close_at });
             }
         }
@@ -124,7 +126,8 @@ impl StartupGate {
         if elapsed < GRACE {
             return;
         }
-        let (doing, seconds) = (self.progress.stage(), elapsed.as_secs());
+        let doing = self.progress.stage();
+        let seconds = elapsed.as_secs();
         let loading = Reply::from(Refused::Loading { doing, seconds });
         let mut held_bytes: usize = state.waiting.iter().map(Waiting::held_bytes).sum();
         state.waiting.retain_mut(|client| {
@@ -233,7 +236,8 @@ mod tests {
 
     #[test]
     fn a_pipeline_is_refused_once_it_has_paused_and_is_otherwise_admitted_whole() {
-        let ((gate, client), now) = (gate_with_client(7), Instant::now());
+        let (gate, client) = gate_with_client(7);
+        let now = Instant::now();
         send(&gate, &client, b"SELECT 1\n", now);
         assert_eq!(read_line(&client), "+OK\n");
         send(&gate, &client, b"INCR a\n", now);
@@ -258,7 +262,8 @@ mod tests {
 
     #[test]
     fn a_client_that_has_gone_frees_its_place_even_if_its_request_waits() {
-        let ((gate, client), start) = (gate_with_client(2), Instant::now());
+        let (gate, client) = gate_with_client(2);
+        let start = Instant::now();
         send(&gate, &client, b"SUBSCRIBE news\n", start);
         drop(client);
         while gate.waiting_count() > 0 {

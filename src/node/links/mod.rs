@@ -113,7 +113,8 @@ impl Links {
 
     /// Whether servers are being started or stopped, so that there may be no leader for a while.
     pub fn is_in_transition(&self) -> bool {
-        let (now, all) = (Instant::now(), self.presences());
+        let now = Instant::now();
+        let all = self.presences();
         all.iter().any(|it| it.is_in_transition(now, &all))
     }
 

@@ -34,7 +34,8 @@ pub struct RoundTrip {
 
 impl RoundTrip {
     pub fn new(now: Instant) -> RoundTrip {
-        let (samples, best) = (VecDeque::new(), Duration::MAX);
+        let samples = VecDeque::new();
+        let best = Duration::MAX;
         RoundTrip {
             started: now,
             ping_due: now,
@@ -93,8 +94,8 @@ impl RoundTrip {
         let mut advice = "check the network, and whether either host is overloaded".to_owned();
         let needed = estimate * ROUND_TRIPS_PER_ELECTION_TIMEOUT;
         if let Some(timeout) = election_min.filter(|timeout| *timeout < needed) {
-            let (timeout_ms, low_ms) =
-                (timeout.as_millis(), needed.as_millis().div_ceil(100) * 100);
+            let timeout_ms = timeout.as_millis();
+            let low_ms = needed.as_millis().div_ceil(100) * 100;
             what += &format!(
                 ", and the election timeout of {timeout_ms} ms is less than \
                  {ROUND_TRIPS_PER_ELECTION_TIMEOUT} of those, which risks needless elections"

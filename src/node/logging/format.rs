@@ -43,7 +43,8 @@ struct Object<'a> {
 impl Line<'_> {
     pub fn to_text(&self) -> String {
         let Line { time, level, server, term, target, .. } = self;
-        let (role, message) = (char::from(self.role), escaped(self.message));
+        let role = char::from(self.role);
+        let message = escaped(self.message);
         format!("{time} {level:<5} n{server} T{term} {role} {target} {message}")
     }
 

@@ -90,7 +90,8 @@ fn notice(level: Level, message: &str) -> String {
 }
 
 fn format_line(level: Level, target: &str, message: &str) -> String {
-    let (server, state) = (SERVER.load(Ordering::Relaxed), TERM_AND_ROLE.load(Ordering::Relaxed));
+    let server = SERVER.load(Ordering::Relaxed);
+    let state = TERM_AND_ROLE.load(Ordering::Relaxed);
     let time = times::format_millis(SystemTime::now());
     let line = Line { time, level, server, term: state >> 8, role: state as u8, target, message };
     (if is_json() { line.to_json() } else { line.to_text() }) + "\n"

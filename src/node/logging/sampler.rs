@@ -88,7 +88,8 @@ mod tests {
     /// A refused server that dials twice a second for seven hours causes 16 lines.
     #[test]
     fn an_event_is_logged_each_time_its_count_doubles() {
-        let (sampler, start) = (LogSampler::default(), Instant::now());
+        let sampler = LogSampler::default();
+        let start = Instant::now();
         let at = |half_seconds: u32| start + Duration::from_millis(500) * half_seconds;
         let logged = (0..50_000).filter_map(|i| sampler.count("refused", at(i)));
         assert_eq!(logged.collect::<Vec<_>>(), (0..16).map(|i| 1 << i).collect::<Vec<_>>());
@@ -98,7 +99,8 @@ mod tests {
 
     #[test]
     fn the_rate_of_lines_is_bounded_whatever_their_text() {
-        let (sampler, start) = (LogSampler::default(), Instant::now());
+        let sampler = LogSampler::default();
+        let start = Instant::now();
         let logged = (0..512).filter_map(|i| sampler.count(&i.to_string(), start));
         assert_eq!(logged.count(), SAMPLED_LINES_BURST as usize);
         assert_eq!([(); 2].map(|()| sampler.count("refused", start)), [None; 2]);

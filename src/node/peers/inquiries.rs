@@ -20,7 +20,8 @@ pub struct Relayed<T> {
 impl<T: Serialize> Relayed<T> {
     /// The inquiry that takes `request` from this server to `peer`.
     pub fn inquiry(config: &ServerConfig, peer: &Member, topic: Topic, request: T) -> Request {
-        let (cluster, sender) = (config.cluster.clone(), config.id);
+        let cluster = config.cluster.clone();
+        let sender = config.id;
         Request {
             sender: Party::new(&cluster, sender),
             receiver: naming::place(peer.id),

@@ -216,7 +216,8 @@ impl PeerHistory for Peers {
             IdUse::Directory(directory) => Some(directory),
             IdUse::Unused | IdUse::UnknownDirectory => self.book.read().directory(peer.0),
         };
-        let (peer, roster_revision) = (address, self.book.read().revision());
+        let peer = address;
+        let roster_revision = self.book.read().revision();
         Some(Introduction { client, peer, http, pinned_at, roster_revision, acceptor_directory })
     }
 

@@ -83,7 +83,8 @@ mod tests {
     fn the_oldest_pending_handshake_is_closed_at_the_limit() {
         let handshakes = PendingHandshakes::new(2);
         let connect = |id| connect(&handshakes, id, 1);
-        let (first, second) = (connect(1), connect(2));
+        let first = connect(1);
+        let second = connect(2);
         handshakes.remove(ConnectionId(2)); // its handshake is complete
         let connections = [first, second, connect(3), connect(4)];
         assert_eq!(connections.each_ref().map(|it| it.0), [false, false, false, true]);

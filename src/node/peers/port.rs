@@ -54,7 +54,8 @@ impl PeerPort {
         security: PeerSecurity,
         handshakes_max: usize,
     ) -> Result<Arc<PeerPort>, ServeError> {
-        let (service, failures) = Default::default();
+        let service = Default::default();
+        let failures = Default::default();
         let handshakes = PendingHandshakes::new(handshakes_max);
         let port = Arc::new(PeerPort { service, security, handshakes, failures });
         let acceptor = Arc::clone(&port);
@@ -89,7 +90,8 @@ impl PeerPort {
     }
 
     fn hand_off(self: &Arc<Self>, id: ConnectionId, socket: Arc<TcpStream>, from: SocketAddr) {
-        let (port, service) = (Arc::clone(self), self.wait_for_service());
+        let port = Arc::clone(self);
+        let service = self.wait_for_service();
         if self.handshakes.add(id, from.ip(), &socket)
             && let Some(times) = self.failures.count("too many handshakes", Instant::now())
         {
@@ -127,7 +129,8 @@ impl PeerPort {
             && !is_closed(error)
         {
             if let Some(times) = self.failures.count(&error.to_string(), Instant::now()) {
-                let (from, level) = (from.ip(), level(error, times));
+                let from = from.ip();
+                let level = level(error, times);
                 log::log!(
                     level,
                     "a connection to the peer port failed from={from} times={times}: {error}"

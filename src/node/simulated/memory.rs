@@ -43,7 +43,8 @@ impl SimulatedNode {
     }
 
     pub fn memory_use(&self) -> MemoryUse {
-        let (memory, budget) = (self.node.memory.gauge.measure(), &self.node.memory.budget);
+        let memory = self.node.memory.gauge.measure();
+        let budget = &self.node.memory.budget;
         let complex = self.execution.as_ref().filter(|it| !it.tasks.iter().all(Task::is_bounded));
         MemoryUse {
             resident_bytes: memory.used_bytes,
@@ -90,7 +91,8 @@ impl SimulatedNode {
     }
 
     pub(super) fn run_memory_threads(&mut self) {
-        let (node, gauge) = (&self.node, &self.node.memory.gauge);
+        let node = &self.node;
+        let gauge = &self.node.memory.gauge;
         gauge.garbage_bytes.store(0, Relaxed);
         if gauge.modelled_bytes.get().is_some() {
             pacing::tick(node);

@@ -85,7 +85,8 @@ impl SimulatedNode {
     ) -> SimulatedNode {
         static DEFAULTS: LazyLock<ServerConfig> = LazyLock::new(ServerConfig::by_default);
         let mut config = DEFAULTS.clone();
-        (config.tuning.fast_paths, config.redis.redeliver_pops) = (false, redeliver_pops);
+        config.tuning.fast_paths = false;
+        config.redis.redeliver_pops = redeliver_pops;
         let started = Instant::now();
         clock::SIMULATED.set(Some(Reading { now: started, unix_ms: loan.unix_ms }));
 
@@ -100,7 +101,8 @@ impl SimulatedNode {
         // This copy only holds the place of the server between two loans.
         let mut shared = SharedServer::new(Server::clone(loan.server), channels);
         shared.probe = Probe::on();
-        let (id, incarnation) = (loan.server.raft().id(), loan.server.gateway().incarnation());
+        let id = loan.server.raft().id();
+        let incarnation = loan.server.gateway().incarnation();
         let setup = Setup {
             shares: &Arc::default(),
             config: &config,
@@ -120,7 +122,9 @@ impl SimulatedNode {
         let poller = Poller::new(None, Arc::clone(&poll_queue));
         let publisher = Publisher::new(&node);
         clock::SIMULATED.set(None);
-        let (execution, settler, memory) = Default::default();
+        let execution = Default::default();
+        let settler = Default::default();
+        let memory = Default::default();
 
         SimulatedNode {
             node,
@@ -213,7 +217,8 @@ impl SimulatedNode {
     }
 
     pub fn accept(&mut self, socket: Arc<dyn SimulatedSocket>) -> ClientId {
-        let (socket, address) = (ClientSocket::simulated(socket), ([192, 0, 2, 1], 1).into());
+        let socket = ClientSocket::simulated(socket);
+        let address = ([192, 0, 2, 1], 1).into();
         let client = client_acceptor::create_client(&self.node, socket, address);
         socket_buffers::divide(&self.node, &client);
         assert!(self.node.clients.add(&client), "no run has that many connections");

@@ -187,7 +187,8 @@ mod tests {
         let (snapshots, _) = Snapshots::open(disk, Options::new("c".to_owned())).expect("empty");
         let files = SnapshotFiles::default();
         for &id in ids {
-            let (cluster_id, membership) = ("c".to_owned(), vec![ServerId(1)]);
+            let cluster_id = "c".to_owned();
+            let membership = vec![ServerId(1)];
             let header = Header { cluster_id, membership, id, state_hash: 0, keys: 0 };
             files.add(snapshots.begin(header).and_then(Writer::finish).expect("the disk works"));
         }

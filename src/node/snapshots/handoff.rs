@@ -31,7 +31,8 @@ pub struct SharedHandoff {
 impl SharedHandoff {
     /// `snapshotter` is notified when there is a state to write.
     pub(crate) fn new(snapshotter: Notifier, memory: &Memory) -> SharedHandoff {
-        let (reclaimer, gauge) = (memory.reclaimer.clone(), Arc::clone(&memory.gauge));
+        let reclaimer = memory.reclaimer.clone();
+        let gauge = Arc::clone(&memory.gauge);
         SharedHandoff {
             states: Mutex::default(),
             unloaded: Mutex::default(),

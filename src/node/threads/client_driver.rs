@@ -66,7 +66,8 @@ pub fn advance(
         socket_buffers::limit_input(node, client);
     }
     events::turn_begins(node, client, !received.is_empty(), now);
-    let (exclusion, earlier_requests) = (node.server.exclusion(), requests.len());
+    let exclusion = node.server.exclusion();
+    let earlier_requests = requests.len();
     let (action, mut report) = client.with_connection(|connection| {
         connection.set_exclusion(exclusion);
         connection.set_tls_buffer_bytes(client.socket.buffered_bytes());

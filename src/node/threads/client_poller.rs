@@ -277,7 +277,8 @@ impl Poller {
     }
 
     fn register(&mut self, client: Arc<Client>) -> ClientId {
-        let (id, interest) = (client.id, Interest::READABLE | Interest::WRITABLE);
+        let id = client.id;
+        let interest = Interest::READABLE | Interest::WRITABLE;
         let registered = usize::try_from(id.0).map_err(io::Error::other).and_then(|token| {
             let Some(poll) = &self.poll else { return Ok(()) };
             let mut source = SourceFd(&client.socket.tcp().as_raw_fd());
@@ -330,11 +331,13 @@ impl Poller {
         if entry.is_held {
             return;
         }
-        let (received, requests) = (&mut self.received, &mut self.requests);
+        let received = &mut self.received;
+        let requests = &mut self.requests;
         let earlier_requests = requests.len();
         entry.read(node, received, &mut self.read_buffer, now);
         let (next, report) = client_driver::advance(node, &entry.client, received, now, requests);
-        (entry.next, entry.is_unauthenticated) = (next, report.is_unauthenticated);
+        entry.next = next;
+        entry.is_unauthenticated = report.is_unauthenticated;
         if entry.next == Next::Close {
             return self.close(node, id);
         }

@@ -57,13 +57,15 @@ impl ClientPort {
             closers: sentinel.iter().chain([&listener]).map(Listener::closer).collect(),
             node: OnceLock::new(),
         });
-        let (counter, entry) = (Arc::clone(&port), Arc::clone(&port));
+        let counter = Arc::clone(&port);
+        let entry = Arc::clone(&port);
         let pending_max = Box::new(move || counter.handshakes_max(descriptors));
         let admit = Box::new(move |socket, address| entry.enter(socket, address));
         let handshakes = handshaker::start(config, credentials, pending_max, admit)?; // ext::tls
         for (name, listener) in [("client-accept", Some(listener)), ("sentinel-accept", sentinel)] {
             let Some(listener) = listener else { continue };
-            let (entry, handshakes) = (Arc::clone(&port), handshakes.clone());
+            let entry = Arc::clone(&port);
+            let handshakes = handshakes.clone();
             spawn(name, move || {
                 client_acceptor::run(listener, |socket, address| {
                     entry.gate.wait_for_capacity();

@@ -45,7 +45,8 @@ const READ_AHEAD_INTERVAL_MIN: Duration = Duration::from_micros(500);
 
 /// Starts the blocking driver: this thread and the client's writer.
 pub fn start(node: &Arc<Node>, client: &Arc<Client>) -> io::Result<()> {
-    let ((reader, reader_wakeups), (writer, writer_wakeups)) = (notifier(), notifier());
+    let (reader, reader_wakeups) = notifier();
+    let (writer, writer_wakeups) = notifier();
     client.use_blocking_driver(reader, writer);
     let are_many = node.clients.count() > FULL_BUFFERS_MAX;
     // Allocated here, because the new thread would take whole pages for its first block of a size.
@@ -62,7 +63,8 @@ fn spawn(
     client: &Arc<Client>,
     body: impl FnOnce(&Arc<Node>, &Arc<Client>) + Send + 'static,
 ) -> io::Result<()> {
-    let (node, client) = (Arc::clone(node), Arc::clone(client));
+    let node = Arc::clone(node);
+    let client = Arc::clone(client);
     let thread = thread::Builder::new().name(format!("{name}-{}", client.id.0));
     let counted_body = move || {
         node.memory.gauge.client_threads.fetch_add(1, Relaxed);
@@ -73,7 +75,8 @@ fn spawn(
 }
 
 fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups, buffer: Vec<u8>) {
-    let (mut received, mut requests) = (Vec::new(), Vec::new());
+    let mut received = Vec::new();
+    let mut requests = Vec::new();
     let mut input = Input {
         buffer,
         timeout: None,
@@ -95,7 +98,8 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups, buffer: Vec<u8
         }
         if !node.memory.budget.is_plentiful(0) {
             // The budget covers neither these buffers nor the thread's free pages.
-            (received, requests) = (Vec::new(), Vec::new());
+            received = Vec::new();
+            requests = Vec::new();
             mimalloc::collect(true);
         }
         match next {

@@ -127,7 +127,8 @@ impl LogWriter<'_> {
         }
         let mut end = Instant::now();
         if end - start > SLOW_SYNC {
-            let (ms, entries) = ((end - start).as_millis(), write.entries.len());
+            let ms = (end - start).as_millis();
+            let entries = write.entries.len();
             log::info!("slow disk: a write and its sync took ms={ms} entries={entries}");
         }
         if self.node.faults.is_active.load(Relaxed) {

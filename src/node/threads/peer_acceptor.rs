@@ -60,7 +60,8 @@ impl PeerService for RunningService {
     }
 
     fn receive(&self, id: ConnectionId, inbound: Inbound, address: SocketAddr) {
-        let (discovery, peer) = (&self.node.membership, inbound.peer.server);
+        let discovery = &self.node.membership;
+        let peer = inbound.peer.server;
         match discovery.connected(peer, inbound.introduction.as_ref()) {
             Ok(Some(link)) => self.read_from(id, &link, inbound, address),
             Ok(None) => {}
@@ -72,8 +73,10 @@ impl PeerService for RunningService {
 
 impl RunningService {
     fn read_from(&self, id: ConnectionId, link: &Link, inbound: Inbound, address: SocketAddr) {
-        let (node, start) = (&*self.node, Instant::now());
-        let (peer, incarnation) = (inbound.peer.server, inbound.peer.incarnation);
+        let node = &*self.node;
+        let start = Instant::now();
+        let peer = inbound.peer.server;
+        let incarnation = inbound.peer.incarnation;
         let logged = self.events.count(&format!("{peer} {incarnation}"), start);
         if let Some(times) = logged {
             let tls = if inbound.is_encrypted() { " tls=yes" } else { "" };

@@ -46,7 +46,8 @@ pub fn run(node: &Node, link: &Link, inbound: Inbound) -> String {
     let peer = inbound.peer.server;
     let mut receiver =
         Receiver { node, link, inbound, is_recorded: false, part_reported_at: Instant::now() };
-    let (mut delayed, mut is_open) = (DelayQueue::new(), true);
+    let mut delayed = DelayQueue::new();
+    let mut is_open = true;
     loop {
         node.memory.defragmenter.collect_if_due();
         let mut timeout = None;
@@ -88,8 +89,10 @@ impl Receiver<'_> {
         if self.link.is_removed() {
             return [None, Some(Input::End(REPLACED.to_owned()))];
         }
-        let (node, peer) = (self.node, self.inbound.peer.server);
-        let (notice, is_lost) = (self.inbound.take_notice(), node.faults.drops_message_from(peer));
+        let node = self.node;
+        let peer = self.inbound.peer.server;
+        let notice = self.inbound.take_notice();
+        let is_lost = node.faults.drops_message_from(peer);
         let removal = match notice {
             Some(Notice::Removed { committed }) if !is_lost => {
                 Some(Input::Removal(RemovalNotice { committed }))
@@ -131,7 +134,8 @@ impl Receiver<'_> {
         delay: Duration,
         is_lost: bool,
     ) -> Option<Input> {
-        let (node, peer) = (self.node, self.inbound.peer.server);
+        let node = self.node;
+        let peer = self.inbound.peer.server;
         // The first frame shows that the peer has accepted this server too.
         if !self.is_recorded
             && let Err(error) = node.peers.record(&self.inbound.peer)
@@ -153,7 +157,8 @@ impl Receiver<'_> {
     /// Checking a large forwarded command means decoding it. Another thread does that, while this
     /// one stands in for the heartbeat acks that wait in the socket.
     fn check(&self, messages: &[PeerMessage]) -> Result<(), MalformedGatewayMessage> {
-        let (node, peer) = (self.node, self.inbound.peer.server);
+        let node = self.node;
+        let peer = self.inbound.peer.server;
         let check = || messages.iter().try_for_each(|message| message.check_shape(peer));
         if !messages.iter().any(PeerMessage::has_large_write) {
             return check();

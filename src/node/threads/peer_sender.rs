@@ -52,7 +52,8 @@ struct PeerSender<'a> {
 
 /// Starts the sender to `peer`, and adds its link to `links`.
 pub fn start(threads: &Spawner<Node>, links: &Links, peer: ServerId) -> Result<(), ServeError> {
-    let ((notify_send, send), (notify_redial, redial)) = (notifier(), notifier());
+    let (notify_send, send) = notifier();
+    let (notify_redial, redial) = notifier();
     let added = Link::new(notify_send, notify_redial);
     let link = Arc::clone(&added);
     // In this order: a link must have a sender, which must not miss a wakeup.
@@ -218,7 +219,8 @@ impl PeerSender<'_> {
     }
 
     fn record_failure(&self, error: &DialError) {
-        let (peer, earlier) = (self.peer, self.link.outage.lock().clone());
+        let peer = self.peer;
+        let earlier = self.link.outage.lock().clone();
         if earlier.is_none() && self.server.read(|server| is_member(server.raft(), peer)) {
             log::info!("waiting for peer={peer}: {error}");
         }
@@ -234,7 +236,8 @@ impl PeerSender<'_> {
         last: Option<SocketAddr>,
         timeout: Duration,
     ) -> Result<(Dialled, Option<TlsSession>), DialError> {
-        let (peers, peer) = (self.peers, self.peer);
+        let peers = self.peers;
+        let peer = self.peer;
         let dial = |name: &str, last| peers.dialler(peer, timeout).dial(name, last, peers);
         let mut result = dial(address, last);
         if let Err(DialError::Resolve { .. }) = result

@@ -26,7 +26,8 @@ impl SegmentTasks {
         throttle: Throttle,
         log_writer: Notifier,
     ) -> Result<SegmentTasks, ServeError> {
-        let ((tasks, queue), (finished, results)) = (bounded(1), bounded(1));
+        let (tasks, queue) = bounded(1);
+        let (finished, results) = bounded(1);
         spawn("segment-worker", move || {
             for task in queue {
                 if finished.send(maintenance::perform(&disk, &task, &throttle)).is_err() {

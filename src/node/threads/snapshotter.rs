@@ -36,7 +36,8 @@ struct Snapshotter<'a> {
 
 /// `wakeups` reports a state to write or a chunk to store.
 pub fn run(node: &Node, snapshots: Snapshots<RealDisk>, wakeups: &Wakeups) {
-    let (snapshotter, mut incoming) = (Snapshotter { node, snapshots }, None);
+    let snapshotter = Snapshotter { node, snapshots };
+    let mut incoming = None;
     loop {
         snapshotter.discard_if_abandoned(&mut incoming);
         if let Some((id, state)) = node.snapshot_handoff.take_to_write() {
@@ -53,11 +54,13 @@ pub fn run(node: &Node, snapshots: Snapshots<RealDisk>, wakeups: &Wakeups) {
 
 impl Snapshotter<'_> {
     fn save(&self, id: SnapshotId, mut state: StateMachine) {
-        let (node, start) = (self.node, Instant::now());
+        let node = self.node;
+        let start = Instant::now();
         let members = node.server.read(|server| {
             server.raft().snapshots().membership_being_written().servers().collect::<Vec<_>>()
         });
-        let (pacing, total_bytes) = (&node.memory.pacing, StoreStats::of(&state).snapshot_bytes());
+        let pacing = &node.memory.pacing;
+        let total_bytes = StoreStats::of(&state).snapshot_bytes();
         let report =
             |bytes| pacing.percent.store(100 * bytes / total_bytes.max(1), Ordering::Relaxed);
         state.keep_only_for_snapshot();
@@ -68,7 +71,8 @@ impl Snapshotter<'_> {
         node.memory.gauge.snapshots.end();
         match saved {
             Ok(file) => {
-                let (keys, ms) = (file.header().keys, start.elapsed().as_millis());
+                let keys = file.header().keys;
+                let ms = start.elapsed().as_millis();
                 log::debug!("wrote snapshot={id} keys={keys} ms={ms}");
                 node.server.measurements.snapshot.record(start.elapsed(), 1);
                 node.snapshot_files.add(file.clone());
@@ -108,7 +112,9 @@ impl Snapshotter<'_> {
     /// it.
     fn install(&self, transfer: SnapshotTransferId, file: Receiver<RealDisk>) {
         self.await_applier(file.stored_bytes());
-        let (node, id, start) = (self.node, file.id(), Instant::now());
+        let node = self.node;
+        let id = file.id();
+        let start = Instant::now();
         let gauge = &node.memory.gauge;
         gauge.snapshots.begin(gauge);
         let loaded = file.finish_if(|file| loading::load_or_verify(node, file));
@@ -121,7 +127,8 @@ impl Snapshotter<'_> {
                 return self.refuse(transfer);
             }
         };
-        let (keys, ms) = (file.header().keys, start.elapsed().as_millis());
+        let keys = file.header().keys;
+        let ms = start.elapsed().as_millis();
         log::debug!("verified snapshot={id} keys={keys} ms={ms}");
         node.snapshot_files.add(file.clone());
         let is_loaded = state.is_some();

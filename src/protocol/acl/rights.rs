@@ -28,7 +28,8 @@ impl Rights {
     /// The rights of this user. A rule that names a command or category of a later version has no
     /// effect, because this server has no such command.
     pub fn of(name: &[u8], user: &User) -> Rights {
-        let (permissions, mut commands) = (Permissions::of(user), CommandSet::empty());
+        let permissions = Permissions::of(user);
+        let mut commands = CommandSet::empty();
         for id in CommandId::all() {
             let subcommand = id.subcommand_name().map(str::as_bytes);
             let is_allowed = permissions.may_run(id.spec().name, subcommand, id.categories());
@@ -38,7 +39,9 @@ impl Rights {
             && permissions.allows_all_databases()
             && permissions.allows_channel_pattern(b"*")
             && CommandId::all().all(|id| commands.contains(id));
-        let (name, id, revision) = (name.into(), user.id(), user.revision());
+        let name = name.into();
+        let id = user.id();
+        let revision = user.revision();
         Rights { name, id, revision, commands, permissions, is_unrestricted }
     }
 

@@ -132,7 +132,8 @@ fn limited_keys(text: &[u8]) -> Result<KeyPattern, &'static str> {
     if letters.is_empty() || !letters.iter().all(|letter| b"RW".contains(letter)) {
         return Err(SYNTAX);
     }
-    let (read, write) = (letters.contains(&b'R'), letters.contains(&b'W'));
+    let read = letters.contains(&b'R');
+    let write = letters.contains(&b'W');
     Ok(KeyPattern::new(pattern(&text[tilde + 1..])?, read, write))
 }
 

@@ -27,7 +27,8 @@ fn backup(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     if arguments.subcommand()? == "BEGIN" {
         return admin(AdminCommand::BackupBegin { index: arguments.position(0)? });
     }
-    let (index, offset_bytes) = (arguments.position(1)?, arguments.position(0)?);
+    let index = arguments.position(1)?;
+    let offset_bytes = arguments.position(0)?;
     let max = BACKUP_READ_BYTES_MAX;
     let count = usize::try_from(arguments.position(0)?).ok();
     let count_bytes = count.filter(|count| (1..=max).contains(count)).ok_or_else(|| {

@@ -190,7 +190,8 @@ fn hello(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocati
             Some(number) => Some(u8::try_from(number.min(3)).expect("from 1 to 3")),
         },
     };
-    let (mut name, mut credentials) = (None, None::<Credentials>);
+    let mut name = None;
+    let mut credentials = None::<Credentials>;
     while let Some(option) = arguments.optional() {
         // Without users, wrong credentials are reported before an error in a later option.
         let earlier = credentials.as_ref().filter(|_| !context.has_users);
@@ -203,7 +204,8 @@ fn hello(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocati
         if !is(option, "AUTH") || arguments.len() < 2 {
             return Err(invalid_hello_option(option, context.has_users));
         }
-        let (user, password) = (Some(arguments.word()?.clone()), arguments.word()?.clone().into());
+        let user = Some(arguments.word()?.clone());
+        let password = arguments.word()?.clone().into();
         credentials = Some(Credentials { user, password });
     }
     Ok(Invocation::Session(SessionCommand::Hello(Hello { version, name }, credentials)))
@@ -229,7 +231,8 @@ fn connection_name(name: &Bytes) -> Parsed<Bytes> {
         let text = "Client names cannot contain spaces, newlines or special characters.";
         return Err(InvalidRequest::other(text));
     }
-    let (bytes, max) = (name.len(), CONNECTION_NAME_BYTES_MAX);
+    let bytes = name.len();
+    let max = CONNECTION_NAME_BYTES_MAX;
     if bytes > max {
         return Err(InvalidRequest::TooBig(format!(
             "bytes of the name: {bytes}, the limit is {max}; choose a shorter one"

@@ -45,7 +45,8 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
 
 /// FAULT [HERE | ON id] action
 fn fault(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
-    let (mut word, mut scope) = (arguments.word()?, None);
+    let mut word = arguments.word()?;
+    let mut scope = None;
     if is(word, "HERE") {
         scope = Some(FaultScope::Here);
         Arity::at_least(1).check("FAULT HERE", arguments.len())?;

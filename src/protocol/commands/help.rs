@@ -131,7 +131,8 @@ impl CommandId {
     #[cold]
     pub(crate) fn add_usage(self, error: &Error) -> Option<Reply> {
         use InvalidRequest::{Arity, Pairs, Syntax};
-        let (spec, message) = (self.spec(), error.line_message());
+        let spec = self.spec();
+        let message = error.line_message();
         // A script's error is its own. The error of a counter is usually about its stored value.
         let is_counter = ["INCR", "DECR", "INCRBY", "DECRBY", "ONCE"].contains(&spec.name);
         let may_be_mistyped = !spec.is_in(AclCategory::Scripting) && !is_counter;

@@ -79,7 +79,8 @@ fn slow_log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation>
 /// MEMORY USAGE key [SAMPLES count] | STATS | DOCTOR | MALLOC-STATS | PURGE | HELP
 fn memory(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let text = |line: &str| Ok(Invocation::Reply(Reply::Lines(vec![line.to_owned()])));
-    let (limits, words) = (context.parse_limits(), arguments.rest());
+    let limits = context.parse_limits();
+    let words = arguments.rest();
     match arguments.subcommand()? {
         "USAGE" => {
             let key = sampled_key(limits, arguments)?;

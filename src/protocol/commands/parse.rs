@@ -59,7 +59,8 @@ pub(super) fn parse_arguments(
     words: &[Bytes],
     context: &Context<'_>,
 ) -> Result<(CommandId, Invocation), InvalidRequest> {
-    let (spec, got) = (id.spec(), words.len());
+    let spec = id.spec();
+    let got = words.len();
     if !spec.arity.allows(got) {
         return Err(InvalidRequest::Arity { command: spec.name, arity: spec.arity, got });
     }
@@ -77,7 +78,8 @@ pub(super) fn parse_arguments(
 
 /// Calls the function in the command's row.
 fn invoke(id: CommandId, words: &[Bytes], context: &Context<'_>) -> Parsed<Invocation> {
-    let (spec, limits) = (id.spec(), context.parse_limits());
+    let spec = id.spec();
+    let limits = context.parse_limits();
     if let Some(subcommand) = id.part() {
         check_subcommand_arity(id, subcommand, words.len() - 1)?;
     }

@@ -80,7 +80,8 @@ fn unsubscribe(arguments: Arguments<'_>, kind: SubscriptionKind) -> Parsed<Invoc
 
 fn names(arguments: Arguments<'_>) -> Parsed<Vec<Bytes>> {
     check_subscription_count(arguments.len())?;
-    let (bytes, max) = (arguments.rest().iter().map(|it| it.len()).max(), CHANNEL_BYTES_MAX);
+    let bytes = arguments.rest().iter().map(|it| it.len()).max();
+    let max = CHANNEL_BYTES_MAX;
     if let Some(bytes) = bytes.filter(|bytes| *bytes > max) {
         let text =
             format!("bytes of a channel or pattern: {bytes}, the limit is {max}; shorten it");

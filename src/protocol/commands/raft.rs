@@ -41,7 +41,8 @@ pub(super) const COMMANDS: &[CommandRow<Server>] = commands! {
 
 /// RAFT subcommand [argument…]
 fn raft(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
-    let (name, all) = (arguments.subcommand()?, arguments.rest());
+    let name = arguments.subcommand()?;
+    let all = arguments.rest();
     // RELAY asks a follower to pass the command on to the leader.
     let (words, is_relayed) = match all {
         [words @ .., last] if is(last, "RELAY") => (words, true),

@@ -67,7 +67,8 @@ fn is_listed(name: &[u8]) -> bool {
     let Some(bar) = name.iter().position(|byte| *byte == b'|') else {
         return is_in(name, COMMANDS);
     };
-    let (command, subcommand) = (&name[..bar], &name[bar + 1..]);
+    let command = &name[..bar];
+    let subcommand = &name[bar + 1..];
     SUBCOMMANDS.iter().any(|(it, list)| is(command, it) && is_in(subcommand, list))
 }
 

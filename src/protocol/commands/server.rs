@@ -185,7 +185,8 @@ fn log(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
 
 /// WAITINDEX index ms
 fn wait_index(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
-    let (index, wait_ms) = (arguments.position(0)?, arguments.position(0)?);
+    let index = arguments.position(0)?;
+    let wait_ms = arguments.position(0)?;
     if wait_ms > WAIT_INDEX_MS_MAX {
         let text = format!("WAITINDEX waits for at most {WAIT_INDEX_MS_MAX} ms");
         return Err(InvalidRequest::Other(text));
@@ -225,7 +226,10 @@ fn config(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocat
 
 fn feed(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let prefix = arguments.key(context.parse_limits())?;
-    let (mut from, mut is_initial, mut progress_ms, mut has_marks) = (None, false, None, false);
+    let mut from = None;
+    let mut is_initial = false;
+    let mut progress_ms = None;
+    let mut has_marks = false;
     while let Some(word) = arguments.optional() {
         let has_argument = !arguments.is_empty();
         if is(word, "FROM") && has_argument && from.is_none() {

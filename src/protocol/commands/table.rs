@@ -157,7 +157,8 @@ const LISTED_FIRST: &[&str] = &[
 /// [`LISTED_FIRST`], the commands about a connection or a server, and all other commands on data.
 pub(crate) const LISTED: [CommandId; count_listed()] = {
     let mut listed = [CommandId::at(0); count_listed()];
-    let (mut next, mut visited) = (LISTED_FIRST.len(), 0);
+    let mut next = LISTED_FIRST.len();
+    let mut visited = 0;
     while visited < ROWS {
         let id = CommandId::at((TABLE.len() + visited) % ROWS);
         visited += 1;
@@ -168,7 +169,8 @@ pub(crate) const LISTED: [CommandId; count_listed()] = {
                 at += 1;
             }
             if at == LISTED_FIRST.len() {
-                (at, next) = (next, next + 1);
+                at = next;
+                next = next + 1;
             }
             listed[at] = id;
         }
@@ -181,7 +183,8 @@ const fn is_listed(id: CommandId) -> bool {
 }
 
 const fn count_listed() -> usize {
-    let (mut count, mut row) = (0, 0);
+    let mut count = 0;
+    let mut row = 0;
     while row < ROWS {
         count += is_listed(CommandId::at(row)) as usize;
         row += 1;

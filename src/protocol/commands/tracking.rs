@@ -16,7 +16,9 @@ pub(super) fn options(
     mut arguments: Arguments<'_>,
     limits: &Limits,
 ) -> Result<Option<TrackingOptions>, InvalidRequest> {
-    let (mut options, mut modes, mut prefixes) = (TrackingOptions::default(), vec![], vec![]);
+    let mut options = TrackingOptions::default();
+    let mut modes = vec![];
+    let mut prefixes = vec![];
     while let Some(word) = arguments.optional() {
         if let Some((_, mode)) = MODES.into_iter().find(|(name, _)| is(word, name)) {
             modes.push(mode);

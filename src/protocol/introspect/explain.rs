@@ -37,7 +37,8 @@ pub fn explain(command: &str, route: Route, report: &StatusReport) -> Vec<String
 
 fn write(command: &str, report: &StatusReport) -> Vec<String> {
     let (voters, quorum) = voters_and_quorum(report);
-    let (term, next) = (report.term, report.last_index + 1);
+    let term = report.term;
+    let next = report.last_index + 1;
     let append = match report.leader {
         Some(leader) if leader == report.server => format!(
             "this server leads term {term}: it appends the entry to its log, at index {next} or \

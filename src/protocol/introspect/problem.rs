@@ -48,7 +48,8 @@ pub(crate) struct Problem {
 
 impl Problem {
     pub fn warning(kind: &'static str, what: impl AsRef<str>, advice: impl AsRef<str>) -> Problem {
-        let (what, advice) = (one_line(what.as_ref()), one_line(advice.as_ref()));
+        let what = one_line(what.as_ref());
+        let advice = one_line(advice.as_ref());
         Problem { kind: kind.to_owned(), severity: Severity::Warning, peer: None, what, advice }
     }
 

@@ -230,7 +230,8 @@ impl StatusReport {
 impl PeerReport {
     fn to_line(&self) -> String {
         let PeerReport { id, votes, match_index, next_index, last_contact_ms, state } = self;
-        let (match_index, next_index) = (or_dash(*match_index), or_dash(*next_index));
+        let match_index = or_dash(*match_index);
+        let next_index = or_dash(*next_index);
         let last_contact_ms = or_dash(*last_contact_ms);
         format!(
             "peer {id}: state={state} match_index={match_index} next_index={next_index} \

@@ -70,7 +70,8 @@ impl Profile {
                 }
                 // Outside a transaction it is a slow read, which is charged as it runs.
                 Action::Query(Query::Keys { .. }) if is_plain => {
-                    (profile.cost.memory_bytes, profile.returns_values) = (0, true);
+                    profile.cost.memory_bytes = 0;
+                    profile.returns_values = true;
                 }
                 Action::Command(_) | Action::Query(_) => {}
                 Action::Call(call) => {
@@ -79,7 +80,10 @@ impl Profile {
                     profile.is_publishing |= is_in(AclCategory::PubSub);
                     profile.is_plain &= !profile.is_publishing && !is_in(AclCategory::Blocking);
                 }
-                Action::Script(_) => (profile.is_plain, profile.returns_values) = (false, true),
+                Action::Script(_) => {
+                    profile.is_plain = false;
+                    profile.returns_values = true;
+                }
             }
         }
         profile
@@ -153,7 +157,8 @@ impl Session {
     /// Notes what the caller must know about a request besides its step.
     pub(super) fn conclude(&mut self, mut step: Step, envelope: Envelope) -> Incoming {
         let Envelope { command, framing, bytes } = envelope;
-        let (mut filter, mut profile) = (None, Profile::default());
+        let mut filter = None;
+        let mut profile = Profile::default();
         if let Step::Execute(request) = &mut step {
             let is_once = matches!(request, ClientRequest::Write(Proposal::Once { .. }));
             if (self.login.is_restricted || is_once)

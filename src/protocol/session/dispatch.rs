@@ -192,10 +192,14 @@ impl Session {
                 self.clear_subscriptions();
                 self.cancel_feed();
                 self.set_tracking(None);
-                (self.inspection.is_no_evict, self.inspection.is_no_touch) = (false, false);
+                self.inspection.is_no_evict = false;
+                self.inspection.is_no_touch = false;
                 self.transaction = Transaction::default();
-                (self.version, self.name, self.database) = (1, Bytes::default(), Database::FIRST);
-                (self.select_failed, self.reply_mode) = (false, ReplyMode::On);
+                self.version = 1;
+                self.name = Bytes::default();
+                self.database = Database::FIRST;
+                self.select_failed = false;
+                self.reply_mode = ReplyMode::On;
                 self.log_out();
                 Reply::Text("RESET")
             }
@@ -290,7 +294,8 @@ impl Session {
     }
 
     pub(crate) fn client_info(&self, framing: Framing) -> String {
-        let (id, peer) = (self.client_id, &self.peer);
+        let id = self.client_id;
+        let peer = &self.peer;
         let name = String::from_utf8_lossy(&self.name);
         let user = self.rights().filter(|_| self.has_logged_in());
         let user = user.map_or(String::new(), |it| format!(" user={}", it.name().escape_ascii()));

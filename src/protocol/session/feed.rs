@@ -19,13 +19,15 @@ impl Session {
             let text = "FEED needs RESP3, which has push messages: send HELLO 3 first";
             return Err(InvalidRequest::other(text));
         }
-        (self.has_feed, self.feed_channel) = (true, feed.channel.clone());
+        self.has_feed = true;
+        self.feed_channel = feed.channel.clone();
         Ok(Step::Execute(ClientRequest::Server(ServerCommand::Feed(feed))))
     }
 
     /// Records that the last FEED was refused, so all commands work again.
     pub fn cancel_feed(&mut self) {
-        (self.has_feed, self.feed_channel) = (false, None);
+        self.has_feed = false;
+        self.feed_channel = None;
     }
 
     pub(crate) fn has_feed(&self) -> bool {

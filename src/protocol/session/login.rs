@@ -86,14 +86,16 @@ impl Session {
                 self.parser.set_limits(unauthenticated(&self.limits), Some("not authenticated"))
             }
         }
-        (self.login.rights, self.login.is_managed) = (rights, true);
+        self.login.rights = rights;
+        self.login.is_managed = true;
         self.login.update();
         self.is_ordinary = false;
     }
 
     /// Sets the rights to which RESET returns: those of `default` if it needs no password.
     pub fn set_default_rights(&mut self, rights: Option<Arc<Rights>>) {
-        (self.login.default_rights, self.login.is_managed) = (rights, true);
+        self.login.default_rights = rights;
+        self.login.is_managed = true;
         self.login.update();
     }
 
@@ -190,7 +192,8 @@ impl Session {
     /// Records that the user may not run `command`, and returns the error.
     pub(crate) fn deny(&mut self, command: CommandId) -> InvalidRequest {
         let Some(rights) = self.rights() else { return InvalidRequest::not_authenticated() };
-        let (forbidden, user) = (Forbidden::Command(command), rights.name().clone());
+        let forbidden = Forbidden::Command(command);
+        let user = rights.name().clone();
         self.record_denial(Some(&forbidden), &user, self.framing);
         forbidden.error(&user)
     }
@@ -199,7 +202,8 @@ impl Session {
     pub(super) fn check_transaction(&mut self, framing: Framing) -> Result<(), InvalidRequest> {
         let rights = self.login.restrictions().filter(|_| self.transaction.is_open());
         let Some(rights) = rights else { return Ok(()) };
-        let (watched, queued) = (self.transaction.watched_keys(), self.transaction.queued());
+        let watched = self.transaction.watched_keys();
+        let queued = self.transaction.queued();
         let Err(forbidden) = rights.check_transaction(watched, queued) else { return Ok(()) };
         let user = rights.name().clone();
         self.record_denial(Some(&forbidden), &user, framing);

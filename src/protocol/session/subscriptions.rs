@@ -198,7 +198,8 @@ impl Session {
         let subscriptions = &mut self.subscriptions;
         let new = names.iter().filter(|name| !subscriptions.of(kind).contains(*name));
         check_subscription_count(subscriptions.len() + new.count())?;
-        let (mut added, mut confirmations) = (Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut confirmations = Vec::new();
         for name in names {
             if subscriptions.add(kind, &name) && !is_local(kind, &name) {
                 added.push(name.clone());
@@ -222,11 +223,13 @@ impl Session {
             self.cancel_feed();
             names.extend(names.is_empty().then_some(channel));
         }
-        let (subscriptions, is_all) = (&mut self.subscriptions, names.is_empty());
+        let subscriptions = &mut self.subscriptions;
+        let is_all = names.is_empty();
         if is_all {
             names = subscriptions.of(kind).iter().cloned().collect();
         }
-        let (mut removed, mut confirmations) = (Vec::new(), Vec::new());
+        let mut removed = Vec::new();
+        let mut confirmations = Vec::new();
         for name in names {
             if subscriptions.remove(kind, &name) && !is_local(kind, &name) {
                 removed.push(name.clone());

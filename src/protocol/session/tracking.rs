@@ -93,7 +93,8 @@ impl Session {
             && !envelope.has(Flag::KeepsCachingOverride)
         {
             self.tracking.has_override = false;
-            (profile.overrides_caching, profile.is_plain) = (true, false);
+            profile.overrides_caching = true;
+            profile.is_plain = false;
         }
     }
 

@@ -198,8 +198,8 @@ impl Transaction {
         if queue.statements.is_empty() && transaction.watched.is_empty() {
             return Ok(None);
         }
-        let (watches, statements) =
-            (watches(transaction.watched, transaction.restored), queue.statements);
+        let watches = watches(transaction.watched, transaction.restored);
+        let statements = queue.statements;
         Ok(Some((Proposal::Transaction { watches, statements }, queue.local_steps)))
     }
 

@@ -217,7 +217,8 @@ fn limits_of_arrays_hold_at_the_limit_and_not_above() {
     assert_eq!(replies(array(&most)), "+OK\r\n");
     let above: [&[u8]; 9] = [b"MSET", b"a", full, b"b", full, b"c", full, b"dd", rest];
     let reply = replies([array(&above), words("DBSIZE")].concat());
-    let (bytes, max) = (REQUEST_BYTES_MAX + 1, REQUEST_BYTES_MAX);
+    let bytes = REQUEST_BYTES_MAX + 1;
+    let max = REQUEST_BYTES_MAX;
     let expected = format!(
         "-TOOBIG bytes of the request: {bytes} or more, the limit is {max} \
          (limits.request_bytes)\r\n:0\r\n"
@@ -316,7 +317,8 @@ fn lending_a_buffer_releases_the_memory_of_a_huge_request() {
 
 /// A thousand commands in both framings, and their expected replies.
 fn a_thousand_requests() -> (Vec<u8>, Vec<u8>) {
-    let (mut input, mut expected) = (Vec::new(), Vec::new());
+    let mut input = Vec::new();
+    let mut expected = Vec::new();
     for number in 0..1000 {
         match number % 4 {
             0 => {

@@ -29,7 +29,9 @@ impl MasterChange {
             MasterChange::Down(it) => vec![event("+sdown", format!("master {name} {}", words(it)))],
             MasterChange::Up(it) => vec![event("-sdown", format!("master {name} {}", words(it)))],
             MasterChange::Switched { old, new } => {
-                let (replica, old, new) = (old.name(), words(old), words(new));
+                let replica = old.name();
+                let old = words(old);
+                let new = words(new);
                 vec![
                     event("+switch-master", format!("{name} {old} {new}")),
                     // node-redis does not receive `+switch-master`, and relies on this one.

@@ -56,10 +56,12 @@ impl Topology {
     /// The section of INFO that a Sentinel has.
     pub fn sentinel_info(&self) -> Vec<String> {
         let master = self.master.as_ref().map(|Instance { endpoint, is_up, .. }| {
-            let (name, status) = (&self.name, if *is_up { "ok" } else { "sdown" });
+            let name = &self.name;
+            let status = if *is_up { "ok" } else { "sdown" };
             // Commas and equals signs separate the fields.
             let name = name.replace(',', "\\x2c").replace('=', "\\x3d");
-            let (address, replicas) = (endpoint.name(), self.replicas.len());
+            let address = endpoint.name();
+            let replicas = self.replicas.len();
             let sentinels = 1 + self.other_sentinels().count();
             format!(
                 "master0:name={name},status={status},address={address},slaves={replicas},\

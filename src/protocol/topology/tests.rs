@@ -53,7 +53,8 @@ fn hosts_are_sent_as_configured_and_without_brackets() {
          +b db-2.example:2@9 myself,slave a 0 0 7 connected \
          +c fd00::3:3@9 slave,fail a 0 0 7 disconnected"
     );
-    let (old, new) = (Endpoint::of("[fd00::1]:1"), view.myself.endpoint);
+    let old = Endpoint::of("[fd00::1]:1");
+    let new = view.myself.endpoint;
     let events = MasterChange::Switched { old, new }.events("m");
     assert_eq!(events[0].message, "m fd00::1 1 db-2.example 2");
     assert_eq!(events[1].message, "slave [fd00::1]:1 fd00::1 1 @ m db-2.example 2");

@@ -186,7 +186,9 @@ impl Array {
             self.arguments.push(Bytes::from(argument));
             self.arguments_bytes += argument.len();
             self.declared_bytes += argument.len();
-            (self.remaining, self.has_name, rest) = (self.remaining - 1, true, after);
+            self.remaining = self.remaining - 1;
+            self.has_name = true;
+            rest = after;
         }
         self.consumed_bytes += bytes.len() - rest.len();
         bytes.len() - rest.len()

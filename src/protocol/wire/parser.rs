@@ -131,7 +131,8 @@ impl Parser {
     /// Replaces the limits. They apply from the next line, or the next header of an array. A line
     /// that exceeds them is refused with `restriction`, if any, before the input is closed.
     pub(crate) fn set_limits(&mut self, limits: Limits, restriction: Option<&'static str>) {
-        (self.limits, self.restriction) = (limits, restriction);
+        self.limits = limits;
+        self.restriction = restriction;
     }
 
     /// Appends received bytes. Call `decode_next` until it returns `None` before pushing again.
@@ -314,7 +315,9 @@ impl Parser {
     pub fn stop(&mut self) {
         self.closed = true;
         self.buffer = Vec::new();
-        (self.start, self.searched, self.array) = (0, 0, None);
+        self.start = 0;
+        self.searched = 0;
+        self.array = None;
     }
 
     fn unparsed_bytes(&self) -> usize {
@@ -434,7 +437,8 @@ impl Parser {
             if !self.is_lent {
                 self.buffer.shrink_to(IDLE_BYTES_MAX);
             }
-            (self.start, self.searched) = (0, 0);
+            self.start = 0;
+            self.searched = 0;
         }
     }
 }

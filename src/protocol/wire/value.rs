@@ -87,13 +87,15 @@ impl DeferredValue {
             out.extend_from_slice(&rest[..bytes]);
             return bytes == rest.len();
         };
-        let (mut position, mut skip) = (self.position, self.skip);
+        let mut position = self.position;
+        let mut skip = self.skip;
         while let Some((sequence, length)) = self.quoted(position, is_readable) {
             if out.len() >= out_bytes_max {
                 return false;
             }
             out.extend_from_slice(&sequence[skip..length]);
-            (position, skip) = (position + 1, 0);
+            position = position + 1;
+            skip = 0;
         }
         true
     }
@@ -113,7 +115,8 @@ impl DeferredValue {
                 return false;
             }
             *sent -= length - self.skip;
-            (self.position, self.skip) = (self.position + 1, 0);
+            self.position = self.position + 1;
+            self.skip = 0;
         }
         true
     }

@@ -85,13 +85,15 @@ impl Raft {
 
     /// The last index up to which the log fits on the disk.
     pub(in crate::raft) fn last_writable_index(&self) -> Index {
-        let (durable, last) = (self.durable.index(), self.log.last_index());
+        let durable = self.durable.index();
+        let last = self.log.last_index();
         let fits = |index| self.disk_bytes(durable, index) <= self.disk_space.free_bytes;
         if self.disk_space.is_unlimited() || fits(last) {
             return last;
         }
         // Binary search: `low` fits and `high` does not.
-        let (mut low, mut high) = (durable, last);
+        let mut low = durable;
+        let mut high = last;
         while high.0 - low.0 > 1 {
             let middle = low.plus((high.0 - low.0) / 2);
             if fits(middle) { low = middle } else { high = middle }
@@ -161,7 +163,8 @@ impl Raft {
         if is_receiving || progress.next_index > self.last_applied {
             return;
         }
-        let (snapshot, bytes) = (self.snapshots.newest(), self.snapshots.newest_bytes());
+        let snapshot = self.snapshots.newest();
+        let bytes = self.snapshots.newest_bytes();
         let missing_bytes = |to| self.log.bytes_between(progress.match_index, to);
         let next_is_compacted = progress.next_index <= self.log.base().index;
         let is_better = next_is_compacted || bytes < missing_bytes(snapshot.last.index);

@@ -67,7 +67,8 @@ impl Raft {
     }
 
     fn check_leader(&self, leader: &Leader) {
-        let (base, last_index) = (self.log.base().index, self.log.last_index());
+        let base = self.log.base().index;
+        let last_index = self.log.last_index();
         assert_eq!(self.voted_for, Some(self.id), "a leader voted for itself");
         assert!(
             leader.noop_index < base

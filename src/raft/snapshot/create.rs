@@ -17,7 +17,8 @@ impl Raft {
 
     /// Whether to take a snapshot at `last_applied`. Only one is written at a time.
     pub(in crate::raft) fn snapshot_is_due(&self) -> bool {
-        let (snapshots, options) = (&self.snapshots, &self.options.snapshots);
+        let snapshots = &self.snapshots;
+        let options = &self.options.snapshots;
         let new_entries = self.last_applied.0.saturating_sub(snapshots.newest.last.index.0);
         if snapshots.is_being_written() || snapshots.backoff_ticks > 0 || new_entries == 0 {
             return false;

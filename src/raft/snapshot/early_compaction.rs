@@ -100,7 +100,8 @@ impl Raft {
         &mut self,
         to: ServerId,
     ) -> Option<FullyReplicated> {
-        let (term, index) = (self.current_term, self.snapshots.fully_replicated);
+        let term = self.current_term;
+        let index = self.snapshots.fully_replicated;
         let is_enabled = self.options.snapshots.fully_replicated_tail_bytes < u64::MAX;
         let progress = self.progress_mut(to)?;
         let is_due = is_enabled && progress.beat_due && index > progress.fully_replicated_sent;

@@ -86,7 +86,8 @@ impl Raft {
     pub(in crate::raft) fn send_snapshots_where_needed(&mut self) {
         let Role::Leader(leader) = &mut self.role else { return };
         let base = self.log.base().index;
-        let (snapshot, bytes) = (self.snapshots.newest, self.snapshots.newest_file_bytes);
+        let snapshot = self.snapshots.newest;
+        let bytes = self.snapshots.newest_file_bytes;
         let mut events = Vec::new();
         for (&follower, progress) in &mut leader.progress {
             if progress.next_index > base || progress.is_sending_snapshot() {
@@ -142,7 +143,8 @@ impl Raft {
         reply: &InstallSnapshotReply,
     ) {
         assert_eq!(reply.term, self.current_term, "step drops stale replies");
-        let (snapshot, bytes) = (self.snapshots.newest, self.snapshots.newest_file_bytes);
+        let snapshot = self.snapshots.newest;
+        let bytes = self.snapshots.newest_file_bytes;
         let Some(progress) = self.progress_mut(follower) else { return };
         progress.heard_ago_ticks = 0;
         let Mode::Snapshot(transfer) = &mut progress.mode else { return };

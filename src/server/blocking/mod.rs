@@ -291,7 +291,8 @@ impl Waiters {
         }
         while let Some(ticket) = self.runnable.pop_first() {
             let waiter = self.waiters.get_mut(&ticket).expect("only a waiter is runnable");
-            let (client, order) = (waiter.client, waiter.step(&mut self.queues));
+            let client = waiter.client;
+            let order = waiter.step(&mut self.queues);
             waiter.pass_on(&self.queues, &mut self.runnable);
             if matches!(order, Some(Order::Finish(_) | Order::Dismiss(_))) {
                 self.leave(client);

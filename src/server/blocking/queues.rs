@@ -140,7 +140,8 @@ impl Queues {
 
     /// Notes the keys that have changed. Another key with the same hash costs only a lookup.
     pub(super) fn observe_events(&mut self, events: &[Event]) {
-        let (mut changed, mut gaps) = (BTreeSet::new(), BTreeSet::new());
+        let mut changed = BTreeSet::new();
+        let mut gaps = BTreeSet::new();
         for event in events {
             if event.effect == Effect::Gap {
                 gaps.insert(event.database);
@@ -174,7 +175,8 @@ impl Queues {
         let mut expected: BTreeMap<&Source, (usize, usize)> = BTreeMap::new();
         for (source, elements) in claims {
             let (members, claimed) = expected.entry(source).or_default();
-            (*members, *claimed) = (*members + 1, *claimed + elements);
+            *members = *members + 1;
+            *claimed = *claimed + elements;
         }
         let counted = self.queues.iter().map(|(source, it)| (source, (it.members, it.claimed)));
         assert!(counted.eq(expected), "a queue counts its members and their claims");

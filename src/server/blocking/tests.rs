@@ -44,7 +44,10 @@ impl Harness {
         let mut machine = StateMachine::default();
         let raise = Control::RaiseVersion(ClusterVersion::LATEST);
         machine.apply_next_control(0, &raise);
-        let (waiters, submitted, events, ended) = Default::default();
+        let waiters = Default::default();
+        let submitted = Default::default();
+        let events = Default::default();
+        let ended = Default::default();
         let mut harness = Harness { waiters, machine, submitted, events, ended, attempts: 0 };
         (1..).zip(lines).for_each(|(client, line)| harness.join(client, line));
         assert!(harness.settle().is_empty());
@@ -223,7 +226,8 @@ fn a_change_without_an_event_for_the_key_wakes_its_waiters() {
         let mut it = Harness::blocked_in(&["BLPOP q 0"]);
         it.execute(WaiterRequest { statement: statement("RPUSH q a"), is_stale: false });
         let mut gap = it.events.pop().expect("an event");
-        (gap.key, gap.effect) = (Default::default(), crate::kv::store::Effect::Gap);
+        gap.key = Default::default();
+        gap.effect = crate::kv::store::Effect::Gap;
         it.waiters.observe(
             &it.machine,
             &Vec::from_iter((!is_restored).then_some(gap)),

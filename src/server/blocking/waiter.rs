@@ -151,7 +151,8 @@ impl Waiter {
             (InFlight::LinearizableRead, _) => self.is_up_to_date = true,
             (InFlight::Attempt, Reply::Nothing | Reply::NullList) => {
                 coverage::reached(Branch::PopFoundNothing);
-                (self.is_up_to_date, self.has_seen_empty) = (true, true);
+                self.is_up_to_date = true;
+                self.has_seen_empty = true;
             }
             (InFlight::Attempt, outcome) => {
                 self.answer = self.final_outcome(outcome, queues).map(Answer::Done);

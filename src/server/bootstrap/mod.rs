@@ -201,7 +201,8 @@ impl Bootstrap {
         let round = self.sort_answers(answers);
         self.seen = None;
         self.learn_addresses(&round);
-        let (asked, leaderless) = (self.asking.take(), std::mem::take(&mut self.leaderless));
+        let asked = self.asking.take();
+        let leaderless = std::mem::take(&mut self.leaderless);
         if let Some(decision) = self.follow_founder(&round).or_else(|| self.follow_leader(&round)) {
             return decision;
         }

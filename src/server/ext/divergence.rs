@@ -168,7 +168,8 @@ mod tests {
     #[test]
     fn only_the_server_that_differs_from_a_majority_is_wrong() {
         let all = Membership::new(ALL);
-        let (mut right, mut wrong) = (Divergence::default(), Divergence::default());
+        let mut right = Divergence::default();
+        let mut wrong = Divergence::default();
         right.record_own(ALL[0], state(256, 7), &all);
         right.record_peer(ALL[0], ALL[1], state(256, 7), &all);
         right.record_peer(ALL[0], ALL[2], state(256, 9), &all);

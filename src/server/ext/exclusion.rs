@@ -90,7 +90,8 @@ impl Server {
 
     /// The notice for `peer`, if it is not a member. Send it periodically; it may be lost.
     pub fn removal_notice(&self, peer: ServerId) -> Option<RemovalNotice> {
-        let (log, commit_index) = (self.raft.log(), self.raft.commit_index());
+        let log = self.raft.log();
+        let commit_index = self.raft.commit_index();
         // An uncommitted removal may still be overwritten.
         let committed = log.membership_at(commit_index);
         let is_member = committed.contains(peer)
@@ -111,7 +112,8 @@ impl Server {
 
     /// Processes a peer's [`removal_notice`](Self::removal_notice).
     pub fn step_removal_notice(&mut self, from: ServerId, notice: RemovalNotice) {
-        let (ours, theirs) = (self.raft.log().last(), notice.committed);
+        let ours = self.raft.log().last();
+        let theirs = notice.committed;
         // A sender that lags may not know yet that this server was added.
         let is_outdated = (ours.term, ours.index) > (theirs.term, theirs.index);
         // Only the leader knows its learner.

@@ -217,7 +217,8 @@ impl Server {
 
     /// The process was paused. Missed ticks are not made up, so the last contact only seems recent.
     pub(crate) fn observe_pause(&mut self) {
-        (self.health.awake_ticks, self.health.has_replayed) = (0, false);
+        self.health.awake_ticks = 0;
+        self.health.has_replayed = false;
     }
 
     /// Ticks since the current leader was heard or, on the leader, a majority.
@@ -234,7 +235,8 @@ impl Server {
 
     /// Call it after the core's tick.
     pub(super) fn measure_health(&mut self) {
-        let (raft, received) = (&self.raft, self.raft.commit_index());
+        let raft = &self.raft;
+        let received = self.raft.commit_index();
         // InstallSnapshot carries no commit index, but all that it covers is committed.
         let incoming = raft.snapshots().incoming().map(|(snapshot, ..)| snapshot.last.index);
         let seen = Observation {

@@ -59,7 +59,8 @@ impl LargeWrites {
     /// Gateways send their writes again to the next leader.
     pub(super) fn observe_leader(&mut self, raft: &Raft) {
         if self.term != raft.current_term() || !raft.is_leader() {
-            (self.term, self.queue) = (raft.current_term(), VecDeque::new());
+            self.term = raft.current_term();
+            self.queue = VecDeque::new();
         }
     }
 

@@ -134,7 +134,8 @@ impl Server {
     /// The last entry that is in neither memory nor a snapshot. As with the commit index, it may
     /// be stored only once the current term is durable.
     pub(crate) fn last_compacted(&self) -> Option<EntryId> {
-        let (base, snapshot) = (self.raft.log().base(), self.raft.snapshots().newest().last);
+        let base = self.raft.log().base();
+        let snapshot = self.raft.snapshots().newest().last;
         let is_safe = snapshot.index < base.index && base.index <= self.last_durable_commit().index;
         is_safe.then_some(base)
     }
@@ -164,7 +165,8 @@ impl Restart {
         membership: Membership,
         compacted: Option<EntryId>,
     ) -> Restart {
-        let (snapshot, compacted) = (recovered.snapshot, compacted.unwrap_or_default().index);
+        let snapshot = recovered.snapshot;
+        let compacted = compacted.unwrap_or_default().index;
         let limit = (u64::MAX, Index::ZERO);
         Restart { snapshot, compacted, limit, recovered, membership, ..Restart::default() }
     }

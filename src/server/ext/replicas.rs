@@ -10,7 +10,8 @@ impl Server {
     /// A majority has synced it, or it would not be committed (§5.3). Beyond that, a leader has its
     /// match indexes, and every server the state hashes that its peers send after applying.
     pub(crate) fn known_replicas(&self, index: Index, on_disk: bool) -> usize {
-        let (membership, status) = (self.raft.membership(), self.raft.status());
+        let membership = self.raft.membership();
+        let status = self.raft.status();
         let has_synced =
             |peer: ServerId| status.peers.iter().any(|it| it.id == peer && it.match_index >= index);
         let has_applied = |peer| !on_disk && self.divergence.last_index_of(peer) >= index;

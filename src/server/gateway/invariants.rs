@@ -25,8 +25,11 @@ impl Gateway {
     }
 
     fn check_totals(&self) {
-        let (mut requests, mut bytes, mut large_bytes) = (0, 0, 0);
-        let (mut growth, mut small_growth) = (Growth::NONE, Growth::NONE);
+        let mut requests = 0;
+        let mut bytes = 0;
+        let mut large_bytes = 0;
+        let mut growth = Growth::NONE;
+        let mut small_growth = Growth::NONE;
         let mut database_growth = [Growth::NONE; DATABASES];
         for (_, request) in self.clients.values().flat_map(|state| state.pending.iter()) {
             requests += 1;
@@ -67,7 +70,9 @@ impl Gateway {
     }
 
     fn check_writes(&self) {
-        let (mut unanswered, mut with_reads, mut large_bytes) = (0, 0, 0);
+        let mut unanswered = 0;
+        let mut with_reads = 0;
+        let mut large_bytes = 0;
         for (sequence, write) in self.writes.started.iter() {
             let request = self.clients.get(&write.client).and_then(|it| it.pending.get(write.slot));
             let is_pending = request.is_some_and(|it| it.stage == Stage::Write(sequence));

@@ -195,7 +195,8 @@ impl Gateway {
     ///   the total size of its unanswered requests.
     pub(crate) fn submit_request(&mut self, client: ClientId, slot: Slot, request: Request) {
         let Cost { is_held_pop, is_pausable, .. } = request.cost;
-        let (footprint, request) = (request.footprint(), request.kind);
+        let footprint = request.footprint();
+        let request = request.kind;
         let state = self.clients.entry(client).or_default();
         if is_pausable {
             state.pause.observe_write(slot, self.are_writes_paused); // ext::pause
@@ -346,7 +347,8 @@ impl Gateway {
     /// requests once its commit index has been stuck for a full deadline.
     pub fn observe_commit(&mut self, ours: Index, known: Index) {
         if ours > self.commit_index || ours >= known {
-            (self.commit_index, self.behind_since) = (ours, None);
+            self.commit_index = ours;
+            self.behind_since = None;
         } else if self.behind_since.is_none() {
             self.behind_since = Some(self.now);
         }

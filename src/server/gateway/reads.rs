@@ -285,7 +285,8 @@ impl Gateway {
     /// Takes the reads that may execute on a state machine that has applied index `applied`.
     pub(crate) fn take_ready_reads(&mut self, applied: Index) -> Vec<PendingRead> {
         if applied > self.reads.applied {
-            (self.reads.applied, self.reads.applied_at) = (applied, self.now);
+            self.reads.applied = applied;
+            self.reads.applied_at = self.now;
         }
         for read in std::mem::take(&mut self.reads.unconditional) {
             self.release_or_block(read);

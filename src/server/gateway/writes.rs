@@ -248,7 +248,8 @@ impl Gateway {
         }
         let part = self.writes.part;
         self.writes.part += 1;
-        let (incarnation, attempt) = (self.incarnation, self.writes.attempt);
+        let incarnation = self.incarnation;
+        let attempt = self.writes.attempt;
         Some(PeerMessage::Forward { incarnation, attempt, part, commands })
     }
 
@@ -320,7 +321,8 @@ impl Gateway {
     /// The state machine was restored from a snapshot. The pending writes that the snapshot covers
     /// will never be applied here, so their outcome is unknown. The others stay pending.
     pub fn restored(&mut self, is_covered: impl Fn(RequestId) -> bool) {
-        let (server, incarnation) = (self.id.0, self.incarnation);
+        let server = self.id.0;
+        let incarnation = self.incarnation;
         let covered: Vec<_> = (self.writes.started.iter())
             .filter(|&(sequence, _)| is_covered(RequestId { server, incarnation, sequence }))
             .map(|(sequence, write)| (sequence, write.client, write.slot))

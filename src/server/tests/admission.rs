@@ -152,7 +152,8 @@ fn completing_many_requests_is_not_quadratic() {
 
 #[test]
 fn a_request_that_could_never_fit_is_refused_on_arrival() {
-    let (mut gateway, limit_bytes) = (follower(), options().pending_bytes_max);
+    let mut gateway = follower();
+    let limit_bytes = options().pending_bytes_max;
     submit(&mut gateway, ALICE, 0, vec![read(Query::Get { key: vec![0; limit_bytes].into() })]);
     let too_much = Refusal::TooMuchPending { limit_bytes };
     assert_eq!(answers(&mut gateway), [(0, Answer::Refused(too_much))]);

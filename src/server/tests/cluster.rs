@@ -88,8 +88,14 @@ impl Cluster {
     /// A settled cluster that server 1 leads.
     pub fn new(setup: Setup) -> Cluster {
         let Setup { size, version, .. } = setup;
-        let (hosts, stopped, frozen, isolated, stalled) = Default::default();
-        let (now_ms, counter, disks_hang) = (1_800_000_000_000, 0, false);
+        let hosts = Default::default();
+        let stopped = Default::default();
+        let frozen = Default::default();
+        let isolated = Default::default();
+        let stalled = Default::default();
+        let now_ms = 1_800_000_000_000;
+        let counter = 0;
+        let disks_hang = false;
         let mut cluster = Cluster {
             setup,
             hosts,
@@ -144,15 +150,19 @@ impl Cluster {
             ..Recovered::default()
         };
         let members = raft.log().membership_at(Index::ZERO).clone();
-        let (server, now_ms) = (self.new_server(id, members, recovered), self.now_ms);
+        let server = self.new_server(id, members, recovered);
+        let now_ms = self.now_ms;
         let host = self.host(id);
-        (host.server, host.machine, host.started_ms) = (server, StateMachine::default(), now_ms);
+        host.server = server;
+        host.machine = StateMachine::default();
+        host.started_ms = now_ms;
         self.frozen.remove(&id);
         self.start(id);
     }
 
     fn new_server(&mut self, id: u32, members: Membership, recovered: Recovered) -> Server {
-        let (gateway, incarnation) = (self.setup.gateway.clone(), self.next_number());
+        let gateway = self.setup.gateway.clone();
+        let incarnation = self.next_number();
         let seed = incarnation;
         Server::new(ServerId(id), members, raft_options(), gateway, recovered, incarnation, seed)
     }
@@ -183,13 +193,15 @@ impl Cluster {
 
     pub fn reconnect(&mut self, id: u32) {
         self.stopped.remove(&id);
-        let (connection, has_directories) = (self.next_number(), self.setup.has_directories);
+        let connection = self.next_number();
+        let has_directories = self.setup.has_directories;
         self.host(id).connected_at = connection;
         for other in self.running().into_iter().filter(|&other| other != id) {
             for (from, to) in [(id, other), (other, id)] {
                 let Host { directory, version, .. } = self.hosts[&from];
                 let has_log = self.server(from).raft().log().last_index() > Index::ZERO;
-                let (server, from) = (self.server(to), ServerId(from));
+                let server = self.server(to);
+                let from = ServerId(from);
                 server.report_version(from, version.max(ClusterVersion::OLDEST_SERVED));
                 if has_directories {
                     server.report_directory(from, directory, has_log);
@@ -307,7 +319,9 @@ impl Cluster {
 
     /// Lets every server write, apply and send once. Returns whether any had something to do.
     fn exchange(&mut self, is_lost: &mut dyn FnMut(u32, u32) -> bool) -> bool {
-        let (active, mut frames, mut is_busy) = (self.active(), Vec::new(), false);
+        let active = self.active();
+        let mut frames = Vec::new();
+        let mut is_busy = false;
         for &from in &active {
             let host = self.hosts.get_mut(&from).expect("it exists");
             is_busy |= host.work(!self.disks_hang, !self.stalled.contains(&from));

@@ -65,7 +65,8 @@ fn short_writes_that_arrive_together_stop_near_the_limit() {
         },
     ];
     for kind in kinds {
-        let (mut gateway, mut machine) = (leader(), StateMachine::default());
+        let mut gateway = leader();
+        let mut machine = StateMachine::default();
         gateway.submit_request(ClientId(0), Slot(0), write(extend(0)));
         for number in 1..100 {
             gateway.submit_request(ClientId(number % 4), Slot(number), write(kind(number)));

@@ -29,7 +29,9 @@ fn like_ours(sequence: u64) -> Payload {
 }
 
 fn append(to: &mut Server, term: u64, prev: EntryId, commit: u64, entries: Vec<Entry>) {
-    let (term, leader_commit, heartbeat_seq) = (Term(term), Index(commit), HeartbeatSeq(0));
+    let term = Term(term);
+    let leader_commit = Index(commit);
+    let heartbeat_seq = HeartbeatSeq(0);
     let request = AppendEntries { term, prev, leader_commit, heartbeat_seq, entries };
     to.receive(
         LEADER,
@@ -41,7 +43,8 @@ fn append(to: &mut Server, term: u64, prev: EntryId, commit: u64, entries: Vec<E
 #[test]
 fn an_entry_of_an_earlier_server_with_our_id_answers_no_request() {
     for (old_term, known_commit) in [(2, 1), (1, 0)] {
-        let (mut server, mut machine) = (new_server(US, 3), StateMachine::default());
+        let mut server = new_server(US, 3);
+        let mut machine = StateMachine::default();
         server.submit_requests([(ALICE, Slot(0), increment()), (ALICE, Slot(1), count())]);
         server.submit_requests([(BOB, Slot(0), increment())]);
         append(&mut server, 2, id(old_term, 1), known_commit, Vec::new());
@@ -93,7 +96,8 @@ fn an_id_with_a_session_from_before_the_upgrade_is_retired_unless_its_log_is_int
 
 #[test]
 fn a_removal_is_announced_once_it_is_committed_and_an_old_notice_is_ignored() {
-    let (mut cluster, [leader, other, removed]) = (Cluster::new(Setup::default()), [1, 2, 3]);
+    let mut cluster = Cluster::new(Setup::default());
+    let [leader, other, removed] = [1, 2, 3];
     let [leader_id, removed_id] = [leader, removed].map(ServerId);
     let notice_of =
         |cluster: &Cluster, id: u32| cluster.hosts[&id].server.removal_notice(removed_id);
@@ -116,7 +120,8 @@ fn a_removal_is_announced_once_it_is_committed_and_an_old_notice_is_ignored() {
 
 #[test]
 fn a_learner_believes_only_its_leader() {
-    let (mut cluster, [leader, other, learner]) = (Cluster::new(Setup::default()), [1, 2, 3]);
+    let mut cluster = Cluster::new(Setup::default());
+    let [leader, other, learner] = [1, 2, 3];
     let ids = [leader, other, learner].map(ServerId);
     cluster.server(leader).remove_server(ids[2]).expect("the others are a majority");
     cluster.run(5);

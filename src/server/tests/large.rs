@@ -88,7 +88,8 @@ fn commit(leader: &mut Server, machine: &mut StateMachine) -> Vec<usize> {
 }
 
 fn acknowledge(leader: &mut Server, follower: ServerId) {
-    let (term, match_index) = (leader.raft().current_term(), leader.raft().log().last_index());
+    let term = leader.raft().current_term();
+    let match_index = leader.raft().log().last_index();
     let reply =
         AppendEntriesReply { term, heartbeat_seq: HeartbeatSeq(0), match_index, mismatch: None };
     let raft = vec![Message::AppendEntriesReply(reply)];
@@ -97,7 +98,8 @@ fn acknowledge(leader: &mut Server, follower: ServerId) {
 
 #[test]
 fn a_leader_gets_more_time_to_write_a_large_entry_but_not_forever() {
-    let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
+    let mut leader = leader_of_three();
+    let mut machine = StateMachine::default();
     commit(&mut leader, &mut machine);
     leader.submit_requests([(ALICE, Slot(0), large())]);
     let ticks = (1..200).take_while(|tick| {
@@ -122,7 +124,8 @@ fn a_long_write_does_not_time_out_while_it_is_applied() {
 
 #[test]
 fn a_large_write_waits_at_the_leader_and_small_ones_do_not_keep_it_out() {
-    let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
+    let mut leader = leader_of_three();
+    let mut machine = StateMachine::default();
     commit(&mut leader, &mut machine);
     leader.submit_requests([(ALICE, Slot(0), increment())]);
     forward(&mut leader, 0, large());
@@ -142,7 +145,8 @@ fn a_large_write_waits_at_the_leader_and_small_ones_do_not_keep_it_out() {
 /// The write's sequence number would make the new incarnation's first write look like a duplicate.
 #[test]
 fn a_waiting_write_is_dropped_once_its_sender_has_restarted() {
-    let (mut leader, mut machine) = (leader_of_three(), StateMachine::default());
+    let mut leader = leader_of_three();
+    let mut machine = StateMachine::default();
     commit(&mut leader, &mut machine);
     leader.submit_requests([(ALICE, Slot(0), increment())]);
     forward_from(&mut leader, 1, 0, large());

@@ -27,7 +27,8 @@ fn with_lease() -> Cluster {
 
 /// Whether a read at server 1, `later_ms` after the last tick, is answered without any message.
 fn reads_alone(cluster: &mut Cluster, later_ms: u64) -> bool {
-    let (client, now_ms) = (ClientId(cluster.next_number()), cluster.monotonic_ms(1));
+    let client = ClientId(cluster.next_number());
+    let now_ms = cluster.monotonic_ms(1);
     let Host { server, machine, .. } = cluster.host(1);
     server.set_time(now_ms + later_ms);
     server.submit_requests([(client, Slot(0), count())]);
@@ -74,7 +75,8 @@ fn a_lease_is_renewed_without_gaps_until_reads_cease() {
 #[test]
 fn a_follower_waits_for_the_lease_when_the_connection_closes_or_it_is_told_to_campaign() {
     let mut cluster = with_lease();
-    let (now_ms, follower) = (cluster.monotonic_ms(2), cluster.server(2));
+    let now_ms = cluster.monotonic_ms(2);
+    let follower = cluster.server(2);
     let raft = vec![Message::TimeoutNow(TimeoutNow { term: follower.raft().current_term() })];
     follower.receive(ServerId(1), MessageBatch { raft, gateway: Vec::new() });
     cluster.stop(1);

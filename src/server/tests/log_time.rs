@@ -219,7 +219,8 @@ fn log_time_continues_when_the_last_entry_is_discarded() {
 #[test]
 fn an_unreachable_or_rejected_peer_causes_no_timestamp_entries() {
     for is_refused in [false, true] {
-        let (mut cluster, alone) = (Cluster::new(Setup::default()), 2);
+        let mut cluster = Cluster::new(Setup::default());
+        let alone = 2;
         let mut lengths = Vec::new();
         for _ in 0..5 {
             for _ in 0..20 {

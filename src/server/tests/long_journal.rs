@@ -53,7 +53,8 @@ fn check_restart(files: &Files, logs: &[&[Entry]], covered: usize, compacted: us
         let last = logs[0][..index].last();
         last.map_or(SnapshotId::NONE, |it| SnapshotId { last: it.id, timestamp: it.timestamp })
     };
-    let (disk, snapshot) = (RecordingDisk::new(files), id_at(covered));
+    let disk = RecordingDisk::new(files);
+    let snapshot = id_at(covered);
     let (journal, found, outline) =
         recovery::open_if::<_, JournalError>(disk, journal_options(), snapshot, |_| Ok(()))
             .expect("a power loss is not damage");
@@ -68,7 +69,9 @@ fn check_restart(files: &Files, logs: &[&[Entry]], covered: usize, compacted: us
     });
     server.check_invariants();
 
-    let (raft, log, base) = (server.raft(), server.raft().log(), covered.max(compacted));
+    let raft = server.raft();
+    let log = server.raft().log();
+    let base = covered.max(compacted);
     let indexes = base as u64 + 1..=log.last_index().0;
     let kept: Vec<Entry> = indexes.filter_map(|it| log.entry_at(Index(it)).cloned()).collect();
     let whole = logs.iter().find(|it| it[base..] == kept[..]).expect("a log that was written");
@@ -87,7 +90,8 @@ fn a_restart_is_right_in_every_crash_state_and_with_any_earlier_compaction() {
     recovery::create(&disk, journal_options().journal_id).expect("an empty disk");
     let (mut journal, _) =
         recovery::open(disk.clone(), journal_options(), SnapshotId::NONE).expect("a journal");
-    let (mut old, mut old_commit) = (Vec::<Entry>::new(), 0);
+    let mut old = Vec::<Entry>::new();
+    let mut old_commit = 0;
     for (term, first, last, commit) in WRITES {
         let entries: Vec<Entry> = (first..=last).map(|index| entry(term, index)).collect();
         let new = [&old[..first as usize - 1], &entries[..]].concat();
@@ -108,7 +112,8 @@ fn a_restart_is_right_in_every_crash_state_and_with_any_earlier_compaction() {
                 }
             });
         }
-        (old, old_commit) = (new, commit);
+        old = new;
+        old_commit = commit;
     }
     assert!(journal.segment() >= 3, "the journal has several segments");
 }

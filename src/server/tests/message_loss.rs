@@ -22,7 +22,8 @@ struct Load {
 
 impl Load {
     fn losing(lost: usize) -> Load {
-        let (cluster, submitted) = (Cluster::new(Setup::default()), BTreeMap::new());
+        let cluster = Cluster::new(Setup::default());
+        let submitted = BTreeMap::new();
         Load { cluster, ticks: 0, sent: 0, lost, submitted, longest: 0 }
     }
 

@@ -209,7 +209,8 @@ fn increments(cluster: &mut Cluster, count: usize) {
 #[test]
 fn a_full_follower_is_offered_a_snapshot_beyond_its_commit_index() {
     for renewed in [false, true] {
-        let (mut cluster, full) = (Cluster::new(Setup::default()), 2);
+        let mut cluster = Cluster::new(Setup::default());
+        let full = 2;
         let full_id = ServerId(full);
         cluster.server(full).set_free_space(0);
         let snapshot = |cluster: &mut Cluster| {
@@ -243,7 +244,8 @@ fn a_full_follower_is_offered_a_snapshot_beyond_its_commit_index() {
 #[test]
 fn a_stalled_follower_with_little_space_triggers_a_snapshot() {
     for level in [Level::None, Level::Low, Level::Ample] {
-        let (mut cluster, full) = (Cluster::new(Setup::default()), 2);
+        let mut cluster = Cluster::new(Setup::default());
+        let full = 2;
         cluster.server(full).set_free_space(0);
         increments(&mut cluster, 50);
         let server = cluster.leader();

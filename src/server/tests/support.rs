@@ -170,7 +170,8 @@ pub fn server_with(id: ServerId, servers: u32, recovered: Recovered) -> Server {
 pub fn execute(server: &mut Server, machine: &mut StateMachine, handoff: &mut LocalHandoff) {
     let mut tasks = VecDeque::from(server.take_apply_tasks(usize::MAX));
     while !tasks.is_empty() {
-        let (clock, limits) = (server.read_clock(), ApplyLimits::default());
+        let clock = server.read_clock();
+        let limits = ApplyLimits::default();
         let (executed, _) = run_tasks(machine, &mut tasks, clock, limits, handoff, ());
         server.report_executed(executed);
     }
@@ -191,7 +192,8 @@ pub fn drain(server: &mut Server, machine: &mut StateMachine) {
 }
 
 pub fn single_leader() -> (Server, StateMachine) {
-    let (mut leader, mut machine) = (new_server(US, 1), StateMachine::default());
+    let mut leader = new_server(US, 1);
+    let mut machine = StateMachine::default();
     while !leader.raft().is_leader() {
         leader.tick(0);
         drain(&mut leader, &mut machine);

@@ -183,7 +183,8 @@ fn a_restarted_server_requires_the_version_before_it_has_applied_its_log() {
     recovered.hard_state.current_term = leader.raft().current_term();
     recovered.entries = leader.raft().log().slice(Index(1), usize::MAX);
 
-    let (mut restarted, mut machine) = (server_with(US, 1, recovered), StateMachine::default());
+    let mut restarted = server_with(US, 1, recovered);
+    let mut machine = StateMachine::default();
     restarted.support_version(NEW);
     assert_eq!((restarted.cluster().version(), restarted.required_version()), (V1, NEW));
     while !restarted.raft().is_leader() {
@@ -195,7 +196,8 @@ fn a_restarted_server_requires_the_version_before_it_has_applied_its_log() {
 
 #[test]
 fn a_raise_that_is_compacted_before_the_applier_reports_it_still_counts() {
-    let (members, mut raft) = (Membership::new([US]), raft_options());
+    let members = Membership::new([US]);
+    let mut raft = raft_options();
     raft.snapshots.fully_replicated_tail_bytes = 0;
     let mut leader = Server::new(US, members, raft, options(), Recovered::default(), 1, 1);
     leader.support_version(NEW);
@@ -222,7 +224,9 @@ fn a_raise_that_is_not_stored_does_not_hide_the_one_in_the_log() {
             Payload::Command(Command(encoding::encode_control(&Control::RaiseVersion(NEW))));
         let id = EntryId::new(Term(term), prev.index.next());
         let entries = vec![Entry { id, timestamp: Timestamp(1), payload }];
-        let (term, leader_commit, heartbeat_seq) = (id.term, Index::ZERO, HeartbeatSeq(0));
+        let term = id.term;
+        let leader_commit = Index::ZERO;
+        let heartbeat_seq = HeartbeatSeq(0);
         let request = AppendEntries { term, prev, leader_commit, heartbeat_seq, entries };
         let raft = vec![Message::AppendEntries(request)];
         follower.receive(LEADER, MessageBatch { raft, gateway: Vec::new() });
@@ -236,7 +240,9 @@ fn a_raise_that_a_snapshot_has_replaced_is_not_in_the_log() {
     let mut follower = follower_of_three();
     follower.support_version(NEW);
     let append = |term, entries| {
-        let (prev, leader_commit, heartbeat_seq) = (EntryId::ZERO, Index::ZERO, HeartbeatSeq(0));
+        let prev = EntryId::ZERO;
+        let leader_commit = Index::ZERO;
+        let heartbeat_seq = HeartbeatSeq(0);
         let request =
             AppendEntries { term: Term(term), prev, leader_commit, heartbeat_seq, entries };
         MessageBatch { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }

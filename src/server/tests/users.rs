@@ -43,8 +43,8 @@ fn users_can_be_changed_while_the_store_is_full_or_the_disk_is_low() {
 
 #[test]
 fn a_server_learns_when_its_peers_have_applied_a_change() {
-    let (mut cluster, slow) =
-        (Cluster::new(Setup { version: ClusterVersion::LATEST, ..Setup::default() }), 2);
+    let mut cluster = Cluster::new(Setup { version: ClusterVersion::LATEST, ..Setup::default() });
+    let slow = 2;
     cluster.leader().submit_requests([(ALICE, Slot(0), create("ana"))]);
     let mut run = |is_slow_cut_off: bool| {
         cluster.run_losing(5, |_, to| is_slow_cut_off && to == slow);

@@ -99,7 +99,8 @@ pub(crate) fn has_one_member_per_place(view: &ClusterView, replicas: HostSet) ->
     let Some(leader) = view.leader_with_quorum().and_then(|(host, _)| view.server(host)) else {
         return false;
     };
-    let (voters, roster) = (leader.raft().membership(), leader.server.roster());
+    let voters = leader.raft().membership();
+    let roster = leader.server.roster();
     let is_member = |id: ServerId| match replicas & 1 << host_of(id) {
         0 => voters.contains(id) && roster.state_of(id.0) == Some(State::Member),
         _ => leader.server.is_read_replica(id),

@@ -13,7 +13,8 @@ use crate::sim::base::{CheckResult, ensure};
 /// Checks the size of a leader's unapplied entries. A single entry may exceed the limit. The no-op
 /// and the entries of earlier terms do not pass admission control, so they are exempt.
 pub(crate) fn check_uncommitted(leader: &Raft, bytes_max: usize) -> CheckResult {
-    let (log, term) = (leader.log(), leader.current_term());
+    let log = leader.log();
+    let term = leader.current_term();
     let last = log.last();
     if !leader.is_leader() || last == EntryId::ZERO {
         return Ok(());
@@ -69,7 +70,8 @@ pub(crate) fn check_write_fits(write: &Write, free_bytes: u64, log: &Log) -> Che
 pub(crate) fn check_window(leader: &Raft, to: ServerId, bytes_max: usize) -> CheckResult {
     let status = leader.status();
     let Some(peer) = status.peers.iter().find(|peer| peer.id == to) else { return Ok(()) };
-    let (matched, sent) = (peer.match_index, peer.next_index.previous());
+    let matched = peer.match_index;
+    let sent = peer.next_index.previous();
     let bytes = leader.log().bytes_between(matched, sent);
     let bounded = bytes <= bytes_max as u64 || sent == matched.next();
     ensure(bounded, "Queues are bounded", || {

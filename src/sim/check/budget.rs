@@ -31,7 +31,8 @@ pub(crate) fn own_limits(seed: u64, server: ServerId, incarnation: u64) -> State
 /// Checks a server right after a tick. Another voter counts with what it declared in the
 /// incarnation that its applied record names, whether it is running or not.
 pub(crate) fn check_store_limit(seed: u64, server: &Server) -> CheckResult {
-    let (id, records) = (server.raft().id(), server.cluster().member_budgets());
+    let id = server.raft().id();
+    let records = server.cluster().member_budgets();
     let recorded = |voter: ServerId| {
         let record = records.get(voter.0).filter(|it| it.limits.is_some())?;
         Some(own_limits(seed, voter, record.incarnation).store_bytes)

@@ -19,7 +19,8 @@ pub(crate) fn check_removal(
     initial: &Membership,
     safety: &SafetyChecker,
 ) -> CheckResult {
-    let (id, known) = (server.raft().id(), server.raft().commit_index());
+    let id = server.raft().id();
+    let known = server.raft().commit_index();
     let mut is_member = initial.contains(id);
     let mut is_out = known == Index::ZERO && !is_member;
     for entry in safety.committed() {
@@ -39,9 +40,11 @@ pub(crate) fn check_identities(view: &ClusterView) -> CheckResult {
     let Some(leader) = view.leader_with_quorum().and_then(|(host, _)| view.server(host)) else {
         return Ok(());
     };
-    let (members, index) = (leader.raft().membership(), leader.state.applied_index());
+    let members = leader.raft().membership();
+    let index = leader.state.applied_index();
     for (_, it) in view.running().filter(|(_, it)| it.state.applied_index() == index) {
-        let (server, id) = (it.server, it.raft().id());
+        let server = it.server;
+        let id = it.raft().id();
         let is_promoted = it.raft().log().membership_index() <= it.raft().commit_index();
         let is_in = members.contains(id) && is_promoted || leader.server.is_read_replica(id);
         ensure(!is_in || !server.is_removed(), "A member serves its clients", || {

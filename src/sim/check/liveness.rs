@@ -150,7 +150,8 @@ fn describe(view: &ClusterView) -> String {
             format!("state machine at {}; {:?}", it.state.applied_index(), it.raft().status())
         }
     }));
-    let (served, busy) = (view.clients.all_served(), !view.clients.is_idle());
+    let served = view.clients.all_served();
+    let busy = !view.clients.is_idle();
     lines.push(format!("all clients served: {served}; requests in flight: {busy}"));
     lines.iter().map(|line| format!("\n    {line}")).collect()
 }

@@ -51,7 +51,9 @@ impl MembershipChecker {
         incarnation: u32,
         raft: &Raft,
     ) -> CheckResult {
-        let (log, id, host) = (raft.log(), raft.id(), usize::from(host));
+        let log = raft.log();
+        let id = raft.id();
+        let host = usize::from(host);
         if self.incarnations[host].replace(incarnation) != Some(incarnation) {
             // The log's base does not show this, because a start may replay and drop entries.
             self.has_restored[host] = raft.snapshots().newest().last != EntryId::ZERO;
@@ -64,20 +66,23 @@ impl MembershipChecker {
             used == expected || (used.is_unknown() && may_be_unknown && *index == Index::ZERO)
         };
 
-        let (used, used_index) = (log.membership(), log.membership_index());
+        let used = log.membership();
+        let used_index = log.membership_index();
         let latest = self.at(log.last());
         // The index of a compacted membership entry is not kept.
         let base = log.base().index;
         let index_agrees = used_index.max(base) == latest.0.max(base);
         ensure(agrees(used, latest) && index_agrees, LATEST_IS_USED, || {
-            let ((index, members), last) = (latest, log.last());
+            let (index, members) = latest;
+            let last = log.last();
             format!(
                 "{id} uses [{used}] from {used_index}; at {last} it is [{members}] from {index}"
             )
         })?;
 
         for index in [base, raft.commit_index()] {
-            let (kept, committed) = (log.membership_at(index), self.at(log.id_at(index)));
+            let kept = log.membership_at(index);
+            let committed = self.at(log.id_at(index));
             ensure(agrees(kept, committed), COMMITTED_IS_KEPT, || {
                 format!("{id} has [{kept}] at {index}; the committed one is [{}]", committed.1)
             })?;
@@ -141,7 +146,8 @@ fn check_change(
     (previous_index, previous): &(Index, Membership),
     next: &Membership,
 ) -> CheckResult {
-    let (id, commit_index) = (leader.id(), leader.commit_index());
+    let id = leader.id();
+    let commit_index = leader.commit_index();
     let added = next.servers().filter(|it| !previous.contains(*it)).count();
     let removed = previous.servers().filter(|it| !next.contains(*it)).count();
     // A leader repeats the membership unchanged for a new read replica.

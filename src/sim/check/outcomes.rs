@@ -30,7 +30,8 @@ impl OutcomeChecker {
     pub(crate) fn on_outcome(&mut self, host: HostId, index: u64, outcome: &Reply) -> CheckResult {
         let (other, first) = self.first.entry(index).or_insert_with(|| (host, outcome.clone()));
         ensure(first == outcome, "An entry has the same outcome everywhere", || {
-            let (id, other) = (id_of(host), id_of(*other));
+            let id = id_of(host);
+            let other = id_of(*other);
             format!("entry {index} returns {outcome:?} on {id}\n    and {first:?} on {other}")
         })
     }

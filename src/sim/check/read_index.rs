@@ -35,7 +35,8 @@ impl ReadIndexChecker {
                 let required = self.committed_at_request.remove(&(to, request)).unwrap_or(0);
                 let covers = read_index.0 >= required as u64;
                 ensure(covers, COVERS_COMMITS, || {
-                    let (from, to) = (id_of(from), id_of(to));
+                    let from = id_of(from);
+                    let to = id_of(to);
                     format!("{from} sends {to} read index {read_index}; {required} was committed")
                 })
             }

@@ -40,7 +40,8 @@ pub(crate) fn check_membership_precedes(log: &SafetyChecker) -> CheckResult {
 /// be ready for clients.
 pub(crate) fn check_converged(view: &ClusterView, replicas: HostSet) -> CheckResult {
     hosts_in(replicas).filter_map(|host| view.server(host)).try_for_each(|it| {
-        let (server, id) = (it.server, it.raft().id());
+        let server = it.server;
+        let id = it.raft().id();
         ensure(server.is_read_replica(id), "A read replica knows its role", || {
             format!("{id} has applied the whole log, and its roster has {:?}", server.roster())
         })

@@ -140,7 +140,8 @@ impl SafetyChecker {
         found: &Recovered,
     ) -> CheckResult {
         let now = DurableState::recovered_from(found);
-        let (synced, name) = (durable.hard_state, host + 1);
+        let synced = durable.hard_state;
+        let name = host + 1;
         let HardState { current_term, voted_for } = found.hard_state;
         ensure(current_term >= synced.current_term, "Durability", || {
             format!("n{name} had synced {} but recovered {current_term}", synced.current_term)
@@ -181,7 +182,8 @@ impl SafetyChecker {
     fn check_monotonic(&mut self, host: HostId, raft: &Raft) -> CheckResult {
         let seen = &mut self.seen[usize::from(host)];
         let name = host + 1;
-        let (before, now) = (seen.hard_state, raft.hard_state());
+        let before = seen.hard_state;
+        let now = raft.hard_state();
         ensure(now.current_term >= before.current_term, "Terms never decrease", || {
             format!("n{name} went from {} to {}", before.current_term, now.current_term)
         })?;
@@ -191,7 +193,8 @@ impl SafetyChecker {
         ensure(!changed_vote, "Election Safety", || {
             format!("n{name} changed its vote in {}", now.current_term)
         })?;
-        let (committed, applied) = (raft.commit_index(), raft.last_applied());
+        let committed = raft.commit_index();
+        let applied = raft.last_applied();
         ensure(committed >= seen.commit_index, "The commit index never decreases", || {
             format!("n{name} went from {} to {committed}", seen.commit_index)
         })?;
@@ -347,7 +350,8 @@ impl SafetyChecker {
         durable: &DurableState,
     ) -> CheckResult {
         let disk = durable.hard_state;
-        let (id, term) = (raft.id(), message.term());
+        let id = raft.id();
+        let term = message.term();
         let check_vote = |voted: bool, act: fmt::Arguments| {
             ensure(
                 disk.current_term == term && voted,

@@ -130,7 +130,9 @@ impl TrueTimeChecker {
 
     pub(crate) fn on_wipe(&mut self, host: HostId) {
         let host = usize::from(host);
-        (self.records[host], self.recovered[host], self.starts[host]) = (None, None, None);
+        self.records[host] = None;
+        self.recovered[host] = None;
+        self.starts[host] = None;
     }
 
     pub(crate) fn on_start(&mut self, host: HostId, now: Micros, raft: &Raft) {
@@ -146,7 +148,8 @@ impl TrueTimeChecker {
         view: &ClusterView,
     ) -> CheckResult {
         let Some(server) = view.server(host) else { return Ok(()) };
-        let (log, term) = (server.raft().log(), server.raft().current_term());
+        let log = server.raft().log();
+        let term = server.raft().current_term();
         self.terms.entry(term).or_insert(now);
         let mut previous = log.last();
         while previous != log.base() && !self.appended.contains_key(&previous) {
@@ -168,7 +171,8 @@ impl TrueTimeChecker {
     /// The least that log time can have been at step `call`, if no leader was elected until `ret`.
     pub(crate) fn log_time_floor_ms(&self, call: u64, ret: u64) -> Option<i64> {
         let at = |step| *self.floors.get(usize::try_from(step).ok()?)?;
-        let ((term, floor_ms), (later_term, _)) = (at(call)?, at(ret)?);
+        let (term, floor_ms) = at(call)?;
+        let (later_term, _) = at(ret)?;
         (term == later_term && self.keeps_frames_whole).then_some(floor_ms)
     }
 
@@ -180,7 +184,8 @@ impl TrueTimeChecker {
         entry: &Entry,
         view: &ClusterView,
     ) -> CheckResult {
-        let (id, timestamp_ms) = (entry.id, entry.timestamp.0.cast_signed());
+        let id = entry.id;
+        let timestamp_ms = entry.timestamp.0.cast_signed();
         let previous = self.appended.get(&previous_id).copied();
         let mut ahead_ms_max = previous.map_or(i64::MAX, |it| it.ahead_ms_max);
         let mut deadlines_ahead_ms_max = previous.map_or(i64::MAX, |it| it.deadlines_ahead_ms_max);
@@ -197,7 +202,8 @@ impl TrueTimeChecker {
             format!("{} stamped {id} {} ms too far ahead", id_of(host), ahead_ms - ahead_ms_max)
         })?;
 
-        let (mut offset_ms, mut is_write) = (previous.and_then(|it| it.offset_ms), false);
+        let mut offset_ms = previous.and_then(|it| it.offset_ms);
+        let mut is_write = false;
         if let Payload::Command(command) = &entry.payload {
             match encoding::decode_control(&command.0) {
                 Some(Control::SetTimeOffset(ms)) => offset_ms = Some(ms),

@@ -69,7 +69,8 @@ impl UsersChecker {
 
     /// Call at the end of a run.
     pub(crate) fn check(&self, log: &SafetyChecker) -> CheckResult {
-        let (mut model, mut unjustified) = (Model::default(), Vec::from_iter(&self.reads));
+        let mut model = Model::default();
+        let mut unjustified = Vec::from_iter(&self.reads);
         for entry in log.committed() {
             let index = entry.id.index.0;
             if let Payload::Command(command) = &entry.payload {
@@ -197,7 +198,8 @@ impl Model {
 
 /// Checks that a server starts with the users that applying its whole log would give it.
 pub(crate) fn check_recovered_users(server: &Server, snapshot: &StateMachine) -> CheckResult {
-    let (log, mut state) = (server.raft().log(), snapshot.clone());
+    let log = server.raft().log();
+    let mut state = snapshot.clone();
     for entry in log.slice(log.base().index.next(), usize::MAX) {
         state_file::replay(&mut state, &entry);
     }

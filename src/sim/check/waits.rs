@@ -109,7 +109,8 @@ impl WaitChecker {
 
     pub(crate) fn on_answer(&mut self, number: usize) {
         let wait = &mut self.waits[number];
-        (wait.is_in_flight, wait.is_woken) = (false, false);
+        wait.is_in_flight = false;
+        wait.is_woken = false;
     }
 
     pub(crate) fn on_unblock(&mut self, number: usize) {
@@ -166,7 +167,8 @@ impl WaitChecker {
         }
         for number in self.waiting_at(host).to_vec() {
             let is_asleep = self.competitors(number).all(|(_, it)| !it.is_in_flight);
-            let (asleep_at, index) = (&mut self.waits[number].asleep_at, state.applied_index());
+            let asleep_at = &mut self.waits[number].asleep_at;
+            let index = state.applied_index();
             if is_asleep && asleep_at.last() != Some(&index) {
                 asleep_at.push(index);
             }
@@ -189,7 +191,8 @@ impl WaitChecker {
     /// With several keys it is not known which of them the attempt is for, so less is checked.
     fn on_attempt(&mut self, number: usize, state: &StateMachine) -> CheckResult {
         let wait = &self.waits[number];
-        let (has_one_key, mut elements) = (wait.pop.keys.len() == 1, 1);
+        let has_one_key = wait.pop.keys.len() == 1;
+        let mut elements = 1;
         if has_one_key && (wait.is_blocked || !may_fail(&wait.pop, state)) {
             // A server only estimates how many entries of a stream are new to a group.
             let woken = |(_, it): &(usize, &Wait)| it.is_woken && it.pop.group.is_none();
@@ -197,7 +200,8 @@ impl WaitChecker {
             let mut earlier = self.competitors(number).take_while(|(it, _)| *it < number);
             let overtaken = earlier.find(|(_, it)| !it.is_in_flight).map(|(it, _)| it);
             ensure(overtaken.is_none(), "Waiters are served in order", || {
-                let (id, first) = (id_of(wait.host), overtaken.unwrap_or_default());
+                let id = id_of(wait.host);
+                let first = overtaken.unwrap_or_default();
                 format!("at {id}, waiter {number} overtakes waiter {first}: {}", wait.pop.statement)
             })?;
         }

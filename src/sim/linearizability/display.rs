@@ -37,7 +37,8 @@ const EXPLAINED_SHOWN: usize = 12;
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let key = DisplayBytes(&self.key);
-        let (explained, all) = (self.explained.len(), self.prefix.len());
+        let explained = self.explained.len();
+        let all = self.prefix.len();
         writeln!(f, "no order explains what the clients of key {key} saw")?;
         writeln!(f, "the shortest non-linearizable prefix has {all} operations")?;
         writeln!(f, "  the best order explains {explained}; it ends with (client [call, return])")?;

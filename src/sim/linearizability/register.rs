@@ -56,7 +56,8 @@ impl Action {
             |value: &Bytes| Action::Set { value: value.clone(), condition: Condition::Always };
         match command {
             Command::Set { key, value, condition, .. } => {
-                let (value, condition) = (value.clone(), condition.clone());
+                let value = value.clone();
+                let condition = condition.clone();
                 vec![(key.clone(), Action::Set { value, condition })]
             }
             Command::Delete { keys } => keys.iter().map(|k| (k.clone(), Action::Delete)).collect(),
@@ -67,7 +68,8 @@ impl Action {
                 vec![(key.clone(), Action::Append { value: value.clone() })]
             }
             Command::CompareAndSet { key, old, new } => {
-                let (old, new) = (old.clone(), new.clone());
+                let old = old.clone();
+                let new = new.clone();
                 vec![(key.clone(), Action::CompareAndSet { old, new })]
             }
             Command::Increment { key, delta } => {

@@ -32,21 +32,27 @@ impl LinkedList {
             LinkedList { next: vec![count; count + 1], previous: vec![count; count + 1] };
         for member in members {
             let last = list.previous[count];
-            (list.next[last], list.previous[member]) = (member, last);
-            (list.next[member], list.previous[count]) = (count, member);
+            list.next[last] = member;
+            list.previous[member] = last;
+            list.next[member] = count;
+            list.previous[count] = member;
         }
         list
     }
 
     fn remove(&mut self, member: usize) {
-        let (previous, next) = (self.previous[member], self.next[member]);
-        (self.next[previous], self.previous[next]) = (next, previous);
+        let previous = self.previous[member];
+        let next = self.next[member];
+        self.next[previous] = next;
+        self.previous[next] = previous;
     }
 
     /// Undoes the most recent `remove`. A removed member keeps its links, so no search is needed.
     fn restore(&mut self, member: usize) {
-        let (previous, next) = (self.previous[member], self.next[member]);
-        (self.next[previous], self.previous[next]) = (member, member);
+        let previous = self.previous[member];
+        let next = self.next[member];
+        self.next[previous] = member;
+        self.previous[next] = member;
     }
 }
 

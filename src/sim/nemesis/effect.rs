@@ -57,7 +57,8 @@ enum Group {
 impl Strike {
     /// The effects, in the order in which they apply.
     pub(crate) fn effects(&self, scene: &Scene) -> Vec<Effect> {
-        let (mut random, groups) = (Random::new(self.seed), groups(self.kinds));
+        let mut random = Random::new(self.seed);
+        let groups = groups(self.kinds);
         let other = (usize::from(scene.actor) + 1 + random.position(scene.servers.max(2) - 1))
             % scene.servers;
         let peer = scene.peer.unwrap_or(other as HostId);
@@ -108,7 +109,8 @@ impl Draw<'_> {
             false => self.random.pick(&[actor, self.peer, leader]),
         };
         let other = if victim == self.peer { actor } else { self.peer };
-        let (to_peer, lasts) = (links_from(1 << actor, 1 << self.peer), self.duration());
+        let to_peer = links_from(1 << actor, 1 << self.peer);
+        let lasts = self.duration();
         let kind = match (group, self.random.below(6)) {
             (Group::Crash, _) => self.crash(victim),
             (Group::Partition, _) => FaultKind::Partition(self.links(victim, other)),
@@ -147,14 +149,17 @@ impl Draw<'_> {
     }
 
     fn crash(&mut self, victim: HostId) -> FaultKind {
-        let (one, all) = (1 << victim, all_hosts(self.scene.servers));
+        let one = 1 << victim;
+        let all = all_hosts(self.scene.servers);
         let hosts = self.random.pick(&[one, one, one, one, one, all]);
         FaultKind::Crash(hosts, self.random.pick(&[CrashKind::Killed, CrashKind::PowerLost]))
     }
 
     /// Separates `victim` from some hosts, in one direction or in both.
     fn links(&mut self, victim: HostId, other: HostId) -> Links {
-        let (one, other, all) = (1 << victim, 1 << other, all_hosts(self.scene.servers));
+        let one = 1 << victim;
+        let other = 1 << other;
+        let all = all_hosts(self.scene.servers);
         let (inside, outside): (HostSet, HostSet) = match self.random.below(6) {
             0 => (one, other),
             1 => (one, all & !one & !other),

@@ -92,7 +92,8 @@ pub enum LeaderFault {
 impl LeaderFault {
     /// The concrete fault, once the leader is known.
     pub fn at(self, leader: HostId, servers: usize) -> FaultKind {
-        let (one, others) = (1 << leader, all_hosts(servers) & !(1 << leader));
+        let one = 1 << leader;
+        let others = all_hosts(servers) & !(1 << leader);
         match self {
             LeaderFault::Crash(crash) => FaultKind::Crash(one, crash),
             LeaderFault::Isolate => FaultKind::Partition(links_between(one, others)),
@@ -114,13 +115,15 @@ pub(super) fn links_from(senders: HostSet, receivers: HostSet) -> Links {
 
 /// The links between two sets of hosts, in both directions.
 pub(super) fn links_between(one: HostSet, other: HostSet) -> Links {
-    let (there, back) = (links_from(one, other), links_from(other, one));
+    let there = links_from(one, other);
+    let back = links_from(other, one);
     std::array::from_fn(|host| there[host] | back[host])
 }
 
 impl fmt::Display for Fault {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (from, to) = (self.at as f64 / 1e6, (self.at + self.lasts) as f64 / 1e6);
+        let from = self.at as f64 / 1e6;
+        let to = (self.at + self.lasts) as f64 / 1e6;
         write!(out, "{from:.6} .. {to:.6}  {}", self.kind)
     }
 }

@@ -59,7 +59,8 @@ pub(super) struct Nemesis {
 
 impl Nemesis {
     pub(super) fn new(seed: u64, strikes: &[Strike]) -> Nemesis {
-        let (strikes, respite) = (Strikes::new(strikes), Respite::draw(seed));
+        let strikes = Strikes::new(strikes);
+        let respite = Respite::draw(seed);
         Nemesis {
             stopped: false,
             outage: None,

@@ -80,7 +80,8 @@ impl Outage {
 fn draw_cuts(random: &mut Random, servers: usize, minority: HostSet) -> [HostSet; HOSTS_MAX] {
     let all = all_hosts(servers);
     let side = random.bits() as HostSet & all;
-    let (one, other) = (random.position(servers), random.position(servers));
+    let one = random.position(servers);
+    let other = random.position(servers);
     let shape = random.below(6);
     std::array::from_fn(|from| {
         let bit = (1u16 << from) as HostSet;

@@ -99,7 +99,8 @@ impl Strikes {
             false => random.chance(FOLLOWS).then(|| random.pick(&RECOVERY)),
         };
         if let Some(moment) = next {
-            let (from_step, seed) = (step + 1, random.bits());
+            let from_step = step + 1;
+            let seed = random.bits();
             let second = Strike { moment, from_step, seed, is_urgent: true, ..strike };
             self.waiting.entry(moment).or_default().push_front(second);
         }
@@ -113,7 +114,8 @@ mod tests {
 
     #[test]
     fn a_rare_kind_of_event_is_struck_as_often_as_a_common_one() {
-        let (common, rare) = (Moment::Act(Act::SentEntries), Moment::Act(Act::Campaigned));
+        let common = Moment::Act(Act::SentEntries);
+        let rare = Moment::Act(Act::Campaigned);
         let mut counts = [0u32; 2];
         for seed in 0..100 {
             let mut strikes = Strikes::new(&draw_strikes(seed, Kinds::ALL));

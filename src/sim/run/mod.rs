@@ -61,7 +61,8 @@ impl Options {
     /// The command line that replays `seed` with these options.
     pub fn command(&self, seed: u64) -> String {
         let servers = self.servers.map(|count| format!(" --servers {count}")).unwrap_or_default();
-        let (steps, faults) = (self.steps, self.faults);
+        let steps = self.steps;
+        let faults = self.faults;
         let break_at = self.break_at.map(|step| format!(" --break-at {step}")).unwrap_or_default();
         format!(
             "raft-server sim{servers} --seed {seed} --steps {steps} --faults {faults}{break_at} \
@@ -93,7 +94,9 @@ pub(crate) fn run_with_coverage(
     let (sender, receiver) = mpsc::channel();
     std::thread::scope(|scope| {
         for _ in 0..options.threads.max(1) {
-            let (sender, next, stop) = (sender.clone(), &next, &stop);
+            let sender = sender.clone();
+            let next = &next;
+            let stop = &stop;
             scope.spawn(move || {
                 while !stop.load(Ordering::Relaxed) {
                     let seed = next.fetch_add(1, Ordering::Relaxed);

@@ -102,11 +102,13 @@ mod tests {
     fn a_panic_is_reported_alike_with_and_without_unwinding() {
         let options = Options { break_at: Some(901), ..Options::default() };
         let run = || {
-            let (options, scenario) = (options.clone(), Scenario::draw(7, Some(3), Kinds::ALL));
+            let options = options.clone();
+            let scenario = Scenario::draw(7, Some(3), Kinds::ALL);
             let window = Window { steps: 800..902, last_reply: None };
             move || simulate(&options, scenario, Trace::from(800), Some(window))
         };
-        let (unwound, blocked) = (catch_by_unwinding(run()), catch_on_own_thread(run()));
+        let unwound = catch_by_unwinding(run());
+        let blocked = catch_on_own_thread(run());
         assert_eq!(format!("{unwound:?}"), format!("{blocked:?}"));
         let (progress, result) = blocked;
         assert_eq!(result.map_err(|it| it.detail), Err("an assertion broken on purpose".into()));

@@ -91,7 +91,8 @@ fn record_scenario(options: &Options, scenario: Scenario, from_step: Option<u64>
              To see another part, add --html-from STEP to --html FILE."
         )
     });
-    (recording.has_clock, recording.violation) = (true, violation);
+    recording.has_clock = true;
+    recording.violation = violation;
     if result.is_err() {
         recording.faults = faults;
     }
@@ -106,7 +107,8 @@ fn shown_steps(last: u64, has_failed: bool, from_step: Option<u64>) -> (u64, u64
 }
 
 fn run_with(options: &Options, scenario: &Scenario, window: Window) -> (Progress, CheckResult) {
-    let (options, scenario) = (options.clone(), scenario.clone());
+    let options = options.clone();
+    let scenario = scenario.clone();
     panics::catch(move || simulate(&options, scenario, Trace::off(), Some(window)))
 }
 
@@ -136,7 +138,8 @@ fn sentence(RecordedViolation { property, detail, .. }: &RecordedViolation) -> S
 
 fn summary(plan: &Plan, result: &CheckResult, has_offender: bool) -> String {
     let count = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
-    let (servers, clients) = (count(plan.servers, "server"), count(plan.clients.count, "client"));
+    let servers = count(plan.servers, "server");
+    let clients = count(plan.clients.count, "client");
     let network =
         if plan.network.ordered { "keeps messages in order" } else { "reorders messages" };
     let ending = match result {

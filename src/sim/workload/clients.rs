@@ -278,7 +278,8 @@ impl Clients {
         match outcome {
             Outcome::Done(reply) => {
                 self.typed.remember_ids(&reply);
-                (entry.ret, entry.outcome) = (Some(step), Some(reply));
+                entry.ret = Some(step);
+                entry.outcome = Some(reply);
                 self.counts.done += 1;
             }
             Outcome::Refused | Outcome::Rejected => {
@@ -294,7 +295,9 @@ impl Clients {
         self.limited = true;
         self.quiet = false;
         for client in &mut self.clients {
-            (client.served, client.wrote, client.read) = (0, false, false);
+            client.served = 0;
+            client.wrote = false;
+            client.read = false;
         }
     }
 

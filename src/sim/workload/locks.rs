@@ -72,7 +72,8 @@ impl LockClient {
         match (words, reply) {
             (["LEASE", "GRANT", _], LockReply::Number(id)) => _ = self.lease.get_or_insert(id),
             (["LOCK", lock, ..], LockReply::Number(token)) => {
-                (self.unlock, self.is_holder) = (Some(format!("UNLOCK {lock} {token}")), true);
+                self.unlock = Some(format!("UNLOCK {lock} {token}"));
+                self.is_holder = true;
             }
             (["UNLOCK", ..], _) => self.is_holder = false,
             ([_, _, id, ..], LockReply::NoLease) if id.parse().ok() == self.lease => {

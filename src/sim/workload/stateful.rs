@@ -217,7 +217,8 @@ impl ClientState {
 
     /// A command that embeds `op_id` in its value, or in a key that never exists.
     fn command_with_id(&self, random: &mut Random, op_id: usize) -> Command {
-        let (key, value) = (string_key(random), Bytes::from(format!("{op_id}.")));
+        let key = string_key(random);
+        let value = Bytes::from(format!("{op_id}."));
         match random.below(12) {
             0..7 => self.set(random, key, value),
             7 => Command::Append { key, value, value_bytes_max: 1_000 },
@@ -319,7 +320,8 @@ impl ClientState {
     fn once(&mut self, random: &mut Random, op_id: usize, typed: Typed) -> Proposal {
         if random.chance(300) {
             // A client unknown to the server starts at sequence number 2.
-            let (client, statement) = (format!("nobody{op_id}"), self.write(random, op_id, typed));
+            let client = format!("nobody{op_id}");
+            let statement = self.write(random, op_id, typed);
             return Proposal::Once { client: client.into(), sequence: 2, statement };
         }
         if self.once.completed && (self.once.commands.is_empty() || random.chance(7_000)) {

@@ -88,7 +88,8 @@ impl TableProfile {
         let is_transaction = may_transact && random.chance(1_000);
         let mut draw = || Statement { database, action: self.action(random) };
         if is_transaction {
-            let (watches, statements) = (Vec::new(), vec![draw(), draw(), draw()]);
+            let watches = Vec::new();
+            let statements = vec![draw(), draw(), draw()];
             return ClientRequest::Write(Proposal::Transaction { watches, statements });
         }
         match draw() {
@@ -133,7 +134,8 @@ fn parse(line: &str) -> Option<Action> {
     {
         return None;
     }
-    let (key_bytes, value_bytes) = (KEY_BYTES_MAX, VALUE_BYTES_MAX);
+    let key_bytes = KEY_BYTES_MAX;
+    let value_bytes = VALUE_BYTES_MAX;
     let limits = ParseLimits { key_bytes, value_bytes, cluster_version: ClusterVersion::LATEST };
     commands::parse(row, limits, arguments).ok()
 }

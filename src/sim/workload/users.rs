@@ -112,7 +112,8 @@ impl UserRequests {
 
     /// A user who is about to log in, after `login_at` entries have been committed.
     pub(crate) fn login(&mut self, login_at: u64) -> Claim {
-        let (user, password) = (self.random.pick(&NAMES).into(), self.random.pick(&PASSWORDS));
+        let user = self.random.pick(&NAMES).into();
+        let password = self.random.pick(&PASSWORDS);
         Claim { user, allowed_at: 0, password, login_at }
     }
 
@@ -127,7 +128,8 @@ impl UserRequests {
 
     /// The change to the users, if any, that a server with this state receives.
     pub(crate) fn next_change(&mut self, state: &StateMachine) -> Request {
-        let (name, key) = (self.random.pick(&NAMES), Bytes::from(self.random.pick(&KEYS)));
+        let name = self.random.pick(&NAMES);
+        let key = Bytes::from(self.random.pick(&KEYS));
         let user = state.users().get(name.as_bytes());
         let has_database_rights = state.cluster().version() >= since::DATABASE_RIGHTS;
         match user.filter(|it| Rights::of(it).may_change_users()) {

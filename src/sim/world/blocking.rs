@@ -46,7 +46,8 @@ impl World {
         self.follow_orders(host, Vec::new())?;
         self.waits.after_tick(host, now_ms)?;
         let Consumers { random, rate, .. } = &mut self.consumers;
-        let (pops, is_disturbed) = (random.chance(*rate), random.chance(DISTURBANCE));
+        let pops = random.chance(*rate);
+        let is_disturbed = random.chance(DISTURBANCE);
         if !pops && !is_disturbed
             || self.server(host).cluster().version() < ClusterVersion::OLDEST_SERVED
         {
@@ -73,7 +74,8 @@ impl World {
     fn send_pop(&mut self, host: HostId, number: u32) -> CheckResult {
         let pop = self.clients.typed.blocking_pop(&mut self.consumers.random);
         self.trace(|| format!("connection {number} sends to {}: {}", id_of(host), pop.statement));
-        let (step, link) = (self.stats.steps, self.link(number));
+        let step = self.stats.steps;
+        let link = self.link(number);
         link.select(pop.statement.database);
         link.send(&line_of(&pop.statement), Purpose::Wait(Box::new(pop), step, None));
         self.flush_link(number)
@@ -88,7 +90,8 @@ impl World {
             (0 | 1, _) => Leaving::Closes,
             (2 | 3, _) => Leaving::Resets,
             (4, &Role::Consumer(Some(wait))) => {
-                let (client, with_error) = (link.id, random.chance(5_000));
+                let client = link.id;
+                let with_error = random.chance(5_000);
                 self.trace(|| format!("waiter {wait} is unblocked"));
                 self.waits.on_unblock(wait);
                 self.with_node(host, |node| node.unblock(client, with_error));
@@ -106,7 +109,8 @@ impl World {
 
     pub(super) fn on_wait_begun(&mut self, host: HostId, client: ClientId, slot: Slot) {
         let number = self.link_at(host, client).expect("a link outlasts its connection");
-        let (wait, now_ms) = (self.waits.all().len(), self.process(host).clock / 1000);
+        let wait = self.waits.all().len();
+        let now_ms = self.process(host).clock / 1000;
         let link = self.links.all.get_mut(&number).expect("the link exists");
         if let Role::Locker(wait) = &mut link.role {
             return *wait = Some(LockWait::Requesting);
@@ -118,7 +122,8 @@ impl World {
         let call = BlockingCall::of(&pop.statement.action).expect("the command blocks");
         let announces = call.announcing_consumer().announces_consumer();
         self.waits.on_join(host, (**pop).clone(), announces, now_ms, *sent_at);
-        (*begun, link.role) = (Some(wait), Role::Consumer(Some(wait)));
+        *begun = Some(wait);
+        link.role = Role::Consumer(Some(wait));
         let origin = (client_of(wait), Slot(0));
         link.unproven.push(origin);
         self.process(host).origins.insert((client, slot), origin);

@@ -29,8 +29,9 @@ impl World {
             return Ok(());
         }
         let connection = self.network.connect(from, to);
-        let (dialler, directory, acceptor) =
-            (self.id(from), self.host(from).directory, self.id(to));
+        let dialler = self.id(from);
+        let directory = self.host(from).directory;
+        let acceptor = self.id(to);
         self.diallers.push(dialler);
         self.trace(|| format!("{} connects to {}", id_of(from), id_of(to)));
 

@@ -50,8 +50,9 @@ fn raft_message(message: &Message) -> String {
             format!("RequestVoteReply {term} granted={}", reply.granted)
         }
         Message::AppendEntries(append) => {
-            let (count, commit, heartbeat_seq) =
-                (append.entries.len(), append.leader_commit, append.heartbeat_seq.0);
+            let count = append.entries.len();
+            let commit = append.leader_commit;
+            let heartbeat_seq = append.heartbeat_seq.0;
             let prev = append.prev;
             format!(
                 "AppendEntries {term} prev={prev} +{count} commit={commit} round={heartbeat_seq}"
@@ -60,17 +61,22 @@ fn raft_message(message: &Message) -> String {
         Message::AppendEntriesReply(reply) => {
             let missing =
                 reply.mismatch.map(|it| format!(" mismatch={} hint={}", it.prev_index, it.hint));
-            let (matched, heartbeat_seq) = (reply.match_index, reply.heartbeat_seq.0);
+            let matched = reply.match_index;
+            let heartbeat_seq = reply.heartbeat_seq.0;
             let missing = missing.unwrap_or_default();
             format!("AppendEntriesReply {term} match={matched} round={heartbeat_seq}{missing}")
         }
         Message::InstallSnapshot(part) => {
-            let (snapshot, offset, length, total) =
-                (part.snapshot, part.offset_bytes, part.length_bytes, part.total_bytes);
+            let snapshot = part.snapshot;
+            let offset = part.offset_bytes;
+            let length = part.length_bytes;
+            let total = part.total_bytes;
             format!("InstallSnapshot {term} snapshot={snapshot} at={offset} +{length} of {total}")
         }
         Message::InstallSnapshotReply(reply) => {
-            let (last, stored_bytes, gap) = (reply.last_index, reply.stored_bytes, reply.gap);
+            let last = reply.last_index;
+            let stored_bytes = reply.stored_bytes;
+            let gap = reply.gap;
             format!("InstallSnapshotReply {term} snapshot={last} stored={stored_bytes} gap={gap}")
         }
         Message::TimeoutNow(_) => format!("TimeoutNow {term}"),

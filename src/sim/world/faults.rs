@@ -138,7 +138,8 @@ impl World {
 
     /// Gives the operator a chance to send admin commands to a server that has just ticked.
     pub(super) fn run_operator(&mut self, host: HostId) {
-        let (members, servers) = (&self.plan.members, self.plan.servers);
+        let members = &self.plan.members;
+        let servers = self.plan.servers;
         let server = &mut self.hosts[usize::from(host)].running().server;
         let changes_members = members.may_change() && server.raft().is_leader();
         if self.nemesis.stopped {

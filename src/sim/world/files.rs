@@ -45,13 +45,15 @@ impl Directory {
     /// Lets this many operations succeed. The next one fails partway, and so do all later ones.
     pub fn fail_after(&self, operations: u64) {
         let mut faults = self.faults_mut();
-        (faults.operations_left, faults.fails_once) = (Some(operations), false);
+        faults.operations_left = Some(operations);
+        faults.fails_once = false;
     }
 
     /// Lets this many operations succeed. The next one fails partway, and later ones succeed.
     pub fn fail_once_after(&self, operations: u64) {
         let mut faults = self.faults_mut();
-        (faults.operations_left, faults.fails_once) = (Some(operations), true);
+        faults.operations_left = Some(operations);
+        faults.fails_once = true;
     }
 
     /// Makes every write that would extend a file fail, or succeed again.

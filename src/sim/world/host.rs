@@ -152,8 +152,10 @@ impl World {
             Restart::new(recovered, membership, self.host(host).compacted.filter(|_| is_kept));
         self.check_replayed(host, state.clone(), &entries, restart.compacted)?;
         entries.into_iter().for_each(|entry| restart.push(entry, &mut state, ()));
-        let (options, gateway) = (self.plan.raft.clone(), self.plan.gateway.clone());
-        let (id, seed) = (self.id(host), self.random.bits());
+        let options = self.plan.raft.clone();
+        let gateway = self.plan.gateway.clone();
+        let id = self.id(host);
+        let seed = self.random.bits();
         let mut server = restart.finish(|members, recovered| {
             Server::new(id, members, options, gateway, recovered, incarnation, seed)
         });
@@ -228,7 +230,8 @@ impl World {
 
     /// A follower may need any entry that the running server has kept in memory.
     fn check_recovered_base(&self, host: HostId, server: &Server) -> CheckResult {
-        let (base, snapshot) = (server.raft().log().base(), server.raft().snapshots().newest());
+        let base = server.raft().log().base();
+        let snapshot = server.raft().snapshots().newest();
         let dropped = self.host(host).log_base.max(snapshot.last.index);
         ensure(base.index <= dropped, "Compaction keeps what a follower needs", || {
             format!("{} had compacted up to {dropped}, but restarts after {base}", id_of(host))
@@ -237,7 +240,8 @@ impl World {
 
     /// A real server would take a shorter log for damage.
     fn restore_commit_index(&self, host: HostId, server: &mut Server) -> CheckResult {
-        let (committed, last) = (self.host(host).committed, server.raft().log().last_index());
+        let committed = self.host(host).committed;
+        let last = server.raft().log().last_index();
         server.restore_commit_index(committed);
         ensure(committed <= last, "A crashed server can restart", || {
             format!(
@@ -300,7 +304,8 @@ impl World {
     /// Advances a server's own clock to the current virtual time, and returns its reading in
     /// milliseconds. The clock may drift, and keeps running while the process is frozen.
     pub(super) fn advance_clock(&mut self, host: HostId) -> u64 {
-        let (now, percent) = (self.now, self.host(host).tick_percent);
+        let now = self.now;
+        let percent = self.host(host).tick_percent;
         let unix_ms = self.read_wall_clock(host);
         let process = self.process(host);
         process.clock = process.clock_at(now, percent);
@@ -313,7 +318,8 @@ impl World {
 
     /// Wall clocks stay wrong after the faults have stopped, but step no more.
     fn read_wall_clock(&mut self, host: HostId) -> u64 {
-        let (now, may_step) = (self.now, !self.nemesis.stopped);
+        let now = self.now;
+        let may_step = !self.nemesis.stopped;
         self.host_mut(host).wall_clock.read(now, may_step)
     }
 }

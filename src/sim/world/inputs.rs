@@ -66,7 +66,9 @@ impl World {
 
     pub(super) fn deliver(&mut self, number: u32) -> CheckResult {
         let packet = self.network.take(number);
-        let (from, to, batch) = (packet.from, packet.to, packet.content);
+        let from = packet.from;
+        let to = packet.to;
+        let batch = packet.content;
         let is_stale = self.network.connection(from, to) != Some(packet.connection);
         let is_dropped =
             is_stale && (self.plan.network.ordered || !self.rollout.can_decode(to, &batch));

@@ -76,8 +76,10 @@ mod tests {
             assert_eq!(world.step(), Ok(()), "seed {seed}");
             for (host, held) in world.hosts.iter().zip(&mut held) {
                 let Some(process) = &host.process else { continue };
-                let (raft, incarnation) = (process.server.raft(), host.incarnation);
-                let (log, snapshot) = (raft.log(), raft.snapshots().newest());
+                let raft = process.server.raft();
+                let incarnation = host.incarnation;
+                let log = raft.log();
+                let snapshot = raft.snapshots().newest();
                 let Some(it) = held else {
                     *held = has_uncommitted_change(raft).then(|| Held {
                         entry: log.id_at(log.membership_index()),

@@ -100,7 +100,8 @@ impl World {
             None => self.open_link(host, Role::Locker(None)),
         };
         self.trace(|| format!("connection {number} sends to {}: {line}", id_of(host)));
-        let (since, link) = (self.safety.committed_count() as u64, self.link(number));
+        let since = self.safety.committed_count() as u64;
+        let link = self.link(number);
         link.select(lock_database());
         link.send(&line, Purpose::Lock(LockCall { client, line: line.clone(), since }));
         self.flush_link(number)

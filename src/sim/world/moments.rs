@@ -43,7 +43,8 @@ pub(super) struct Noticed {
 
 impl Noticed {
     pub(super) fn at_start(raft: &Raft) -> Noticed {
-        let (stored, membership) = (raft.log().last_index(), raft.log().membership_index());
+        let stored = raft.log().last_index();
+        let membership = raft.log().membership_index();
         let committed = raft.commit_index();
         Noticed { stored, acknowledged: stored, committed, membership, forwarded: 0 }
     }
@@ -67,9 +68,11 @@ impl World {
     /// Call after the events of a step, which say whether the log was truncated.
     pub(super) fn notice_log(&mut self, host: HostId) {
         let process = self.process(host);
-        let (raft, noticed) = (process.server.raft(), &mut process.noticed);
-        let (last, commit, is_leader) =
-            (raft.log().last_index(), raft.commit_index(), raft.is_leader());
+        let raft = process.server.raft();
+        let noticed = &mut process.noticed;
+        let last = raft.log().last_index();
+        let commit = raft.commit_index();
+        let is_leader = raft.is_leader();
         let stored = std::mem::replace(&mut noticed.stored, last);
         let committed = std::mem::replace(&mut noticed.committed, commit);
         let membership = raft.log().membership_index();

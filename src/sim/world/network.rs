@@ -142,7 +142,8 @@ impl Network {
     fn encode_and_decode(&mut self, batch: &MessageBatch) -> Result<MessageBatch, FrameError> {
         self.frames.clear();
         batch.encode(&mut self.frames);
-        let (mut unread, mut decoded) = (&self.frames[..], MessageBatch::default());
+        let mut unread = &self.frames[..];
+        let mut decoded = MessageBatch::default();
         while !unread.is_empty() {
             self.reader.read_from(&mut unread).expect("reading from memory cannot fail");
             while let Some(frame) = self.reader.next_batch()? {

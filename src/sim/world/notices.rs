@@ -18,7 +18,8 @@ impl World {
             return Ok(());
         }
         for peer in self.host_ids().filter(|peer| *peer != host) {
-            let (from, to) = (self.id(host), self.id(peer));
+            let from = self.id(host);
+            let to = self.id(peer);
             let process = self.process(host);
             let next = process.server.removal_notice(to);
             let held = std::mem::replace(&mut process.held_notices[usize::from(peer)], next);

@@ -163,7 +163,8 @@ impl World {
     /// Runs for a few election timeouts, during which the minority must not disrupt the leader.
     fn run_with_stable_leader(&mut self) -> CheckResult {
         let view = self.view();
-        let (leader, term) = (view.leader_with_quorum(), view.highest_term());
+        let leader = view.leader_with_quorum();
+        let term = view.highest_term();
         let until = self.now + liveness::stability_time(&view);
         while self.now < until {
             self.freeze_minority_until(self.now + 2 * POLL_INTERVAL);

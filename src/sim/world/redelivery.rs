@@ -79,8 +79,8 @@ impl World {
         let down = self.host_ids().filter(|it| self.host(*it).process.is_none());
         let down: Vec<ServerId> = down.map(|it| self.id(it)).collect();
         let (held, settlements) = self.with_node(host, |node| node.settle_pops(&down));
-        let (process, deliveries) =
-            (self.hosts[usize::from(host)].running(), &mut self.waits.deliveries);
+        let process = self.hosts[usize::from(host)].running();
+        let deliveries = &mut self.waits.deliveries;
         if process.node.dropped_elements() > dropped {
             // After three resets a job is confirmed on purpose.
             deliveries.received.extend(&deliveries.in_doubt);

@@ -145,7 +145,8 @@ impl World {
         if self.rollout.is_under_way {
             self.coverage.exercise(Feature::Upgrade);
         }
-        (self.rollout.is_raised, self.rollout.is_under_way) = (true, false);
+        self.rollout.is_raised = true;
+        self.rollout.is_under_way = false;
         let raft = self.server(host).raft();
         let entries = raft.log().slice(raft.log().base().index.next(), usize::MAX);
         let first_command = entries.iter().find_map(|entry| match &entry.payload {
@@ -170,7 +171,8 @@ impl World {
     /// Checks a server that would append entries of a version which it has not applied yet.
     pub(super) fn check_version_in_log(&self, host: HostId) -> CheckResult {
         let Some(Process { server, .. }) = &self.host(host).process else { return Ok(()) };
-        let (version, log) = (server.required_version(), server.raft().log());
+        let version = server.required_version();
+        let log = server.raft().log();
         if server.cluster().version() >= version || !server.log_has_version(version) {
             return Ok(());
         }
@@ -213,7 +215,8 @@ impl World {
         }
         let detail = || {
             let messages = describe::messages(batch);
-            let (from, to) = (id_of(from), id_of(to));
+            let from = id_of(from);
+            let to = id_of(to);
             format!("{from} sends to {to} what version {OLD} cannot decode: {messages}")
         };
         let mut entries = batch.raft.iter().flat_map(|message| match message {
@@ -246,7 +249,8 @@ impl World {
             return false;
         }
         let is_needed = self.hosts.iter().flat_map(|it| &it.process).any(|process| {
-            let (raft, id) = (process.server.raft(), id_of(host));
+            let raft = process.server.raft();
+            let id = id_of(host);
             process.server.required_version() > OLD
                 && (raft.membership().contains(id) || raft.learner() == Some(id))
         });

@@ -101,7 +101,8 @@ impl World {
         host: HostId,
         request: Request,
     ) -> Result<Option<Reply>, Violation> {
-        let (slot, gives_up_at) = (Slot(self.stats.steps), self.now + self.plan.clients.timeout());
+        let slot = Slot(self.stats.steps);
+        let gives_up_at = self.now + self.plan.clients.timeout();
         self.advance_clock(host);
         self.server(host).end_pipeline(TRIAL_CLIENT);
         self.rules(host).on_submit(TRIAL_CLIENT, slot, &request);
@@ -130,7 +131,8 @@ impl Lock {
     fn key(has_types: bool) -> Lock {
         let database = Database::new(i64::from(has_types)).expect("it is below the limit");
         let statement = |action| Statement { database, action };
-        let (key, deadline) = (Bytes::from("lock"), Deadline::In(LOCK_MS.cast_signed()));
+        let key = Bytes::from("lock");
+        let deadline = Deadline::In(LOCK_MS.cast_signed());
         let ttl = Query::TimeToLive { key: key.clone(), format: DeadlineFormat::Milliseconds };
         let (take, holder) = if has_types {
             let call = |line| Action::Call(parse_call(line));
@@ -140,7 +142,9 @@ impl Lock {
             (Proposal::Transaction { watches: Vec::new(), statements }, call("HGET lock by"))
         } else {
             let get = Action::Query(Query::Get { key: key.clone() });
-            let (value, condition, answer) = ("held".into(), Condition::Always, SetReply::Done);
+            let value = "held".into();
+            let condition = Condition::Always;
+            let answer = SetReply::Done;
             let set = Command::Set { key, value, condition, expiry: Expiry::Set(deadline), answer };
             (Proposal::Single(statement(Action::Command(set))), get)
         };

@@ -173,7 +173,8 @@ impl World {
         self.rules(host).before_send(peer, batch);
         let machine = &mut self.hosts[usize::from(host)];
         let process = machine.process.as_mut().expect("the server is running");
-        let (raft, checker) = (process.server.raft(), &mut process.checker);
+        let raft = process.server.raft();
+        let checker = &mut process.checker;
         let has_entries =
             |it: &Message| matches!(it, Message::AppendEntries(it) if !it.entries.is_empty());
         if batch.raft.iter().any(has_entries) {

@@ -117,7 +117,8 @@ pub(super) fn decode(bytes: &[u8]) -> io::Result<(Header, Vec<Entry>)> {
         .split_last_chunk()
         .filter(|(body, crc)| body_crc(header_bytes, body) == u32::from_le_bytes(**crc))
         .ok_or_else(|| damaged("the checksum of its entries is wrong, or it is cut short"))?;
-    let (mut entries, mut position) = (Vec::new(), header.previous);
+    let mut entries = Vec::new();
+    let mut position = header.previous;
     while !body.is_empty() {
         let entry: Entry;
         (entry, body) =
@@ -184,7 +185,8 @@ impl Name {
     fn parse(text: &str) -> Option<Name> {
         let (index, rest) = text.strip_suffix(".log")?.split_once('-')?;
         let (timestamp, nonce) = rest.split_once('-')?;
-        let (index, timestamp) = (Index(index.parse().ok()?), Timestamp(timestamp.parse().ok()?));
+        let index = Index(index.parse().ok()?);
+        let timestamp = Timestamp(timestamp.parse().ok()?);
         let name = Name { index, timestamp, nonce: u32::from_str_radix(nonce, 16).ok()? };
         (name.path_in(Path::new("")) == Path::new(text)).then_some(name)
     }

@@ -97,7 +97,8 @@ impl History {
         until: Index,
         visit: Visit<E>,
     ) -> Result<Position, E> {
-        let (mut position, mut at) = (from, 0);
+        let mut position = from;
+        let mut at = 0;
         while position.index() < until
             && let Some(LogFile { header, .. }) = self.files.get(at)
             && header.previous.index() <= position.index()
@@ -191,7 +192,8 @@ impl History {
 
     /// One line for each range.
     pub(crate) fn describe(&self) -> Vec<String> {
-        let (cluster, ranges) = (&self.cluster_id, self.ranges());
+        let cluster = &self.cluster_id;
+        let ranges = self.ranges();
         if ranges.is_empty() {
             return vec![format!("cluster {cluster} has no backup that its log could follow")];
         }

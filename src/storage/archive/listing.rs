@@ -42,7 +42,8 @@ pub(super) struct Listing {
 impl Listing {
     /// `is_wanted` gets each name at the top of the directory. A wanted file is read as a backup.
     pub(super) fn read(directory: &Path, is_wanted: &dyn Fn(&str) -> bool) -> io::Result<Listing> {
-        let (mut listing, disk) = (Listing::default(), RealDisk::open(directory)?);
+        let mut listing = Listing::default();
+        let disk = RealDisk::open(directory)?;
         let names = names_in(directory)?;
         for name in names.iter().filter(|name| is_wanted(name)) {
             let path = directory.join(name);
@@ -100,7 +101,8 @@ pub(super) fn names_in(directory: &Path) -> io::Result<Vec<String>> {
 
 fn read_base(disk: &RealDisk, name: &str, path: &Path) -> Result<Base, StateFileError> {
     let reader = snapshot::open(disk, name)?;
-    let (cluster_id, id) = (reader.header().cluster_id.clone(), reader.header().id);
+    let cluster_id = reader.header().cluster_id.clone();
+    let id = reader.header().id;
     let position = Position::new(id, &state_file::read_cluster(reader)?);
     Ok(Base { path: path.to_owned(), cluster_id, position })
 }

@@ -101,7 +101,8 @@ pub(crate) fn has_files_of(directory: &Path, cluster: &str) -> bool {
         names.prefix.rsplit_once('-').is_some_and(|(it, _)| configured_cluster(it) == cluster)
     };
     directory.read_dir().into_iter().flatten().flatten().any(|entry| {
-        let (name, path) = (entry.file_name(), entry.path());
+        let name = entry.file_name();
+        let path = entry.path();
         name.to_str().and_then(Names::of_backup).is_some_and(is_own)
             || Names::of_log_directory(&path).is_some_and(is_own) && has_entries(&path)
     })

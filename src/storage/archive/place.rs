@@ -66,7 +66,8 @@ impl Place {
         let listing = Listing::read(directory, &is_wanted)?;
         let marks = FoundingMarks::read(directory, &names, &listing.names, now_unix_s)?;
         let own_backup = |text: &String| {
-            let (name, path) = (names.parse_backup(text)?, directory.join(text));
+            let name = names.parse_backup(text)?;
+            let path = directory.join(text);
             let found = listing.bases.binary_search_by(|base| name_of(&base.path).cmp(text));
             let base = found.ok().map(|at| &listing.bases[at]);
             // Somebody may have given this name to another backup.
@@ -98,7 +99,8 @@ impl Place {
     /// cover. So up to `keep` more are kept until they have left the window.
     pub(crate) fn expired_backups(&self, retention: Retention, now_unix_s: u64) -> Vec<PathBuf> {
         let Retention { keep, window_s } = retention;
-        let (mut is_old, mut expired) = (false, Vec::new());
+        let mut is_old = false;
+        let mut expired = Vec::new();
         for (newer, backup) in self.backups.iter().rev().enumerate() {
             // A backup that precedes an old backup in the log is old too, whatever its date.
             is_old |= now_unix_s.saturating_sub(backup.name.unix_s) >= window_s;

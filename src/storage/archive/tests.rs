@@ -16,8 +16,8 @@ use crate::storage::state_file;
 /// The entries of a log whose first leader started at `start_ms`, one for each second.
 fn log(start_ms: u64) -> Vec<Entry> {
     let entry = |index| {
-        let (id, timestamp) =
-            (EntryId::new(Term(1), Index(index)), Timestamp(start_ms + 1000 * index));
+        let id = EntryId::new(Term(1), Index(index));
+        let timestamp = Timestamp(start_ms + 1000 * index);
         Entry { id, timestamp, payload: Payload::Noop }
     };
     (1..=30).map(entry).collect()
@@ -26,7 +26,8 @@ fn log(start_ms: u64) -> Vec<Entry> {
 /// Archives the entries from index `first` to index `last`.
 fn write(directory: &Path, cluster: &str, log: &[Entry], first: usize, last: usize) -> PathBuf {
     let previous = log[..first - 1].iter().fold(Position::default(), Position::then);
-    let (entries, directory) = (&log[first - 1..last], directory.join("c-1-log"));
+    let entries = &log[first - 1..last];
+    let directory = directory.join("c-1-log");
     let name =
         Name { timestamp: entries[0].timestamp, index: entries[0].id.index, nonce: last as u32 };
     let bytes = file::encode(&Header::new(cluster, None, previous, entries), entries);
@@ -52,7 +53,8 @@ fn restorable(history: &mut History) -> Vec<Entry> {
 
 #[test]
 fn overlapping_files_give_each_entry_once_and_stand_in_for_a_damaged_one() {
-    let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+    let directory = tempfile::tempdir().expect("a directory");
+    let log = log(0);
     let spans = [(1, 10), (1, 4), (5, 17), (11, 20), (18, 30)];
     let files = spans.map(|(first, last)| write(directory.path(), "c", &log, first, last));
     assert_eq!(restorable(&mut first_history(directory.path())), log);
@@ -68,7 +70,8 @@ fn overlapping_files_give_each_entry_once_and_stand_in_for_a_damaged_one() {
 fn a_file_of_another_cluster_or_history_does_not_fill_a_gap() {
     // The last has the same id, indexes and terms, and timestamps that fit in between.
     for (cluster, start_ms) in [("other", 0), ("c", 3_600_000), ("c", 1)] {
-        let (directory, own) = (tempfile::tempdir().expect("a directory"), log(0));
+        let directory = tempfile::tempdir().expect("a directory");
+        let own = log(0);
         write(directory.path(), "c", &own, 1, 10);
         write(directory.path(), cluster, &log(start_ms), 11, 20);
         write(directory.path(), "c", &own, 21, 30);
@@ -80,8 +83,8 @@ fn a_file_of_another_cluster_or_history_does_not_fill_a_gap() {
 
 /// Writes a backup of the log up to `index`.
 fn back_up(directory: &Path, name: &str, log: &[Entry], index: usize) -> PathBuf {
-    let (temporary, mut state) =
-        (tempfile::tempdir().expect("a directory"), StateMachine::default());
+    let temporary = tempfile::tempdir().expect("a directory");
+    let mut state = StateMachine::default();
     log[..index].iter().for_each(|entry| drop(state_file::replay(&mut state, entry)));
     let id = log[..index].iter().fold(Position::default(), Position::then).id;
     let disk = RealDisk::open(temporary.path()).expect("it exists");
@@ -111,7 +114,8 @@ fn only_the_log_that_retention_keeps_is_missed() {
         ((scheduled(25), 25), &[(11, 15), (21, 25)], 1),
     ];
     for ((name, index), files, gaps) in cases {
-        let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+        let directory = tempfile::tempdir().expect("a directory");
+        let log = log(0);
         back_up(directory.path(), &scheduled(15), &log, 15);
         back_up(directory.path(), &name, &log, index);
         for &(first, last) in files {
@@ -123,7 +127,8 @@ fn only_the_log_that_retention_keeps_is_missed() {
 
 #[test]
 fn files_that_retention_removes_during_a_check_are_neither_damaged_nor_missed() {
-    let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+    let directory = tempfile::tempdir().expect("a directory");
+    let log = log(0);
     let backups = [5, 25].map(|index| back_up(directory.path(), &scheduled(index), &log, index));
     let spans = [(1, 10), (11, 20), (21, 30)];
     let files = spans.map(|(first, last)| write(directory.path(), "c", &log, first, last));
@@ -137,7 +142,8 @@ fn files_that_retention_removes_during_a_check_are_neither_damaged_nor_missed() 
 
 #[test]
 fn retention_leaves_out_another_backup_that_was_given_a_scheduled_name() {
-    let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+    let directory = tempfile::tempdir().expect("a directory");
+    let log = log(0);
     back_up(directory.path(), &scheduled(5), &log, 5);
     back_up(directory.path(), &scheduled(25), &log, 6);
     let place = Place::read(directory.path(), "c", 1, Scope::Backups, 0).expect("readable");
@@ -146,7 +152,8 @@ fn retention_leaves_out_another_backup_that_was_given_a_scheduled_name() {
 
 #[test]
 fn a_cluster_that_was_founded_anew_is_another_history_even_after_its_first_files_are_gone() {
-    let (directory, anew) = (tempfile::tempdir().expect("a directory"), log(3_600_000));
+    let directory = tempfile::tempdir().expect("a directory");
+    let anew = log(3_600_000);
     write(directory.path(), "c", &log(0), 1, 10);
     let path = write(directory.path(), "c", &anew, 21, 30);
     let (header, entries) = file::read(&path).expect("an intact file");
@@ -157,7 +164,8 @@ fn a_cluster_that_was_founded_anew_is_another_history_even_after_its_first_files
 
 #[test]
 fn a_time_in_a_gap_leads_to_an_index_in_the_gap() {
-    let (directory, log) = (tempfile::tempdir().expect("a directory"), log(0));
+    let directory = tempfile::tempdir().expect("a directory");
+    let log = log(0);
     write(directory.path(), "c", &log, 1, 10);
     write(directory.path(), "c", &log, 21, 30);
     let history = first_history(directory.path());
@@ -191,7 +199,8 @@ fn a_time_is_accepted_only_if_the_clock_ran_through_it_once() {
         (&[(15, 100)], 15_050, Ok(Some(14))),
     ];
     for (steps, time_ms, expected) in cases {
-        let (directory, mut log) = (tempfile::tempdir().expect("a directory"), log(START as u64));
+        let directory = tempfile::tempdir().expect("a directory");
+        let mut log = log(START as u64);
         for &(index, offset_ms) in steps {
             let control = encoding::encode_control(&Control::SetTimeOffset(offset_ms));
             log[index - 1].payload = Payload::Command(Command(control));

@@ -27,7 +27,8 @@ pub(crate) fn index_at(
     unix_ms: u64,
 ) -> Result<Option<Index>, AmbiguousTime> {
     let Some(end) = positions.last() else { return Ok(None) };
-    let (mut shown, mut jumped) = (Vec::new(), Vec::new());
+    let mut shown = Vec::new();
+    let mut jumped = Vec::new();
     for (before, after) in positions.iter().zip(&positions[1..]) {
         if unix_ms < before.unix_ms() {
             continue;

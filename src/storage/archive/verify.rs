@@ -33,9 +33,11 @@ impl History {
     pub(crate) fn verify_entries(&mut self, indexes: RangeInclusive<Index>) {
         // The entries that later files may have too, each with the number of its file.
         let mut seen = BTreeMap::<Index, (Entry, usize)>::new();
-        let (mut disputed, mut at) = (BTreeMap::<Index, String>::new(), 0);
+        let mut disputed = BTreeMap::<Index, String>::new();
+        let mut at = 0;
         while let Some(file) = self.files.get(at) {
-            let (first, last) = (file.header.first.index(), file.header.last.index());
+            let first = file.header.first.index();
+            let last = file.header.last.index();
             if first <= *indexes.end() && last >= *indexes.start() {
                 let Some(entries) = self.load(at) else {
                     self.files.remove(at);
@@ -46,8 +48,8 @@ impl History {
                     let index = entry.id.index;
                     let (other, other_at) = seen.entry(index).or_insert((entry.clone(), at));
                     if contradicts(&entry, other) {
-                        let (path, other_path) =
-                            (&self.files[at].path, &self.files[*other_at].path);
+                        let path = &self.files[at].path;
+                        let other_path = &self.files[*other_at].path;
                         disputed.insert(index, dispute(&entry, path, other_path));
                     }
                 }
@@ -55,7 +57,8 @@ impl History {
             at += 1;
         }
         self.files.retain(|file| {
-            let (first, last) = (file.header.first.index(), file.header.last.index());
+            let first = file.header.first.index();
+            let last = file.header.last.index();
             !disputed.keys().any(|index| (first..=last).contains(index))
         });
         self.damaged.extend(disputed.into_values());

@@ -104,7 +104,8 @@ impl CommittedFile {
 
 /// The JSON of [`Stored`]. This runs after every sync, where a serializer would cost too much.
 fn encode(entry: EntryId) -> [u8; FILE_BYTES] {
-    let (mut bytes, mut end) = ([b' '; FILE_BYTES], 0);
+    let mut bytes = [b' '; FILE_BYTES];
+    let mut end = 0;
     let mut append = |text: &str| {
         bytes[end..end + text.len()].copy_from_slice(text.as_bytes());
         end += text.len();
@@ -150,7 +151,8 @@ pub(crate) fn read_rollback(directory: &Path) -> Result<Option<(PathBuf, String)
 
 /// Writes `rollback.txt` durably, and returns its path.
 pub(crate) fn write_rollback(directory: &Path, text: &str) -> Result<PathBuf, DirectoryError> {
-    let (file, line) = (directory.join(ROLLBACK), format!("{text}\n"));
+    let file = directory.join(ROLLBACK);
+    let line = format!("{text}\n");
     let written = replace(&open_disk(directory)?, ROLLBACK_NEW, ROLLBACK, line.as_bytes());
     written.map_err(io_error("writing", &file))?;
     Ok(file)

@@ -141,7 +141,8 @@ mod tests {
     use crate::raft::types::ServerId;
 
     fn expected(server: u32) -> ExpectedIdentity {
-        let (cluster_id, server_id) = ("blue".to_owned(), ServerId(server));
+        let cluster_id = "blue".to_owned();
+        let server_id = ServerId(server);
         ExpectedIdentity { cluster_id, server_id, membership: vec![] }
     }
 

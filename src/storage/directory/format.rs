@@ -45,7 +45,8 @@ impl FormatMarker {
         };
         let file = self.root.path(IDENTITY);
         replaced.map_err(|source| JournalError::Io { doing: "replacing", file, source })?;
-        (self.identity, self.raised_for) = (raised, cluster_version);
+        self.identity = raised;
+        self.raised_for = cluster_version;
         Ok(())
     }
 }

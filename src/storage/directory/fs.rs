@@ -21,7 +21,8 @@ pub(super) fn check_access(path: &Path) -> Result<(), DirectoryError> {
         true => Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK,
         false => Access::READ_OK,
     };
-    let (owner, user) = (metadata.uid(), rustix::process::geteuid().as_raw());
+    let owner = metadata.uid();
+    let user = rustix::process::geteuid().as_raw();
     if owner == user
         || rustix::fs::accessat(CWD, path, needed, AtFlags::EACCESS) != Err(Errno::ACCESS)
     {

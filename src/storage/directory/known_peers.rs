@@ -116,7 +116,8 @@ impl<D: Disk> KnownPeers<D> {
             let met = seen.incarnation;
             Err(PeerIdentityError::WentBack { peer, shown: incarnation, met })
         } else if seen.incarnation == incarnation && seen.run_id != run_id {
-            let (shown, met) = (run_id, seen.run_id);
+            let shown = run_id;
+            let met = seen.run_id;
             Err(PeerIdentityError::Cloned { peer, incarnation, shown, met })
         } else {
             Ok(())

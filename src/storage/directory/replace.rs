@@ -156,7 +156,8 @@ impl Replacement {
 
     /// Makes one durable change, which it derives from the files alone. Returns false at the end.
     pub(super) fn step(&mut self) -> Result<bool, DirectoryError> {
-        let (new, old) = (self.new_path(), self.old_path());
+        let new = self.new_path();
+        let old = self.old_path();
         let is_identity = |entry: &&PathBuf| entry.ends_with(IDENTITY);
         if !exists(&old)? {
             let staged = movable_entries(&new, &[], self.names)?;
@@ -229,7 +230,8 @@ mod tests {
     use crate::raft::types::ServerId;
 
     fn create(path: &Path, cluster: &str) -> Result<Identity, DirectoryError> {
-        let (cluster_id, server_id) = (cluster.to_owned(), ServerId(1));
+        let cluster_id = cluster.to_owned();
+        let server_id = ServerId(1);
         let identity = init(path, &ExpectedIdentity { cluster_id, server_id, membership: vec![] })?;
         fs::write(path.join(SNAPSHOTS).join(cluster), "").expect("a writable directory");
         Ok(identity)
@@ -255,7 +257,8 @@ mod tests {
     fn an_interruption_at_any_step_leaves_the_old_or_the_new_server_and_loses_nothing() {
         for steps in 0.. {
             let directory = tempfile::tempdir().expect("a temporary directory");
-            let (path, backup) = (directory.path(), directory.path().join("backup"));
+            let path = directory.path();
+            let backup = directory.path().join("backup");
             create(path, "old").expect("init");
             fs::write(&backup, "").expect("a writable directory");
             let mut first = Replacement::begin(path, &[&backup]).expect("begin");

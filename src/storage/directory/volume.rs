@@ -51,7 +51,8 @@ pub fn warnings(path: &Path) -> Vec<String> {
     let user = rustix::process::geteuid().as_raw();
     let exposed = own_paths(path).into_iter().find_map(|path| {
         let metadata = fs::metadata(&path).ok()?;
-        let (owner, mode) = (metadata.uid(), metadata.mode() & 0o7777);
+        let owner = metadata.uid();
+        let mode = metadata.mode() & 0o7777;
         // A group with the user's own number has no other members. Kubernetes' `fsGroup` is one.
         let is_own_group = user != 0 && metadata.gid() == user;
         let others_write = mode & if is_own_group { 0o002 } else { 0o022 } != 0;

@@ -165,7 +165,8 @@ impl FileSystem {
 
 impl FileState {
     fn write(&mut self, offset: usize, bytes: &[u8]) {
-        let (old_length, end) = (self.bytes.len(), offset + bytes.len());
+        let old_length = self.bytes.len();
+        let end = offset + bytes.len();
         let overwritten = offset.min(old_length)..end.min(old_length);
         let old_bytes = self.bytes[overwritten.clone()].to_vec();
         self.undo_log.push(Undo { offset: overwritten.start, old_bytes, old_length });

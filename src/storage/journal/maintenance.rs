@@ -173,7 +173,8 @@ impl<D: Disk> Journal<D> {
     /// Plans a spare if the journal is busy and has no ready one.
     fn plan_prepare(&mut self) -> Option<SegmentTask> {
         let space = self.space.as_ref()?;
-        let (step_bytes, bytes) = (space.options.step_bytes, self.options.segment_bytes);
+        let step_bytes = space.options.step_bytes;
+        let bytes = self.options.segment_bytes;
         let is_busy = self.written_bytes >= step_bytes / 2;
         // Space must stay plentiful with the spare, or the next task would remove it again.
         let has_plenty = self.has_plenty_of_space(bytes);

@@ -61,7 +61,8 @@ impl Outline {
         {
             self.state.base = self.id_at(Index(entry.id.index.0.saturating_sub(1)));
         }
-        let (previous, is_base) = (self.last(), matches!(record, Record::Base(_)));
+        let previous = self.last();
+        let is_base = matches!(record, Record::Base(_));
         self.state.apply(record).inspect_err(|_| self.state.base = last)?;
         if is_base || self.state.base != previous {
             // The record has discarded the whole log.

@@ -173,7 +173,8 @@ impl<D: Disk> Reader<'_, D> {
         previous: Segment,
         visit: &mut dyn FnMut(&BatchRef) -> Result<(), JournalError>,
     ) -> Result<Segment, JournalError> {
-        let (number, valid_end) = (previous.number, previous.valid_end);
+        let number = previous.number;
+        let valid_end = previous.valid_end;
         let has_tail = !previous.tail().is_empty();
         drop(previous);
         let mut next = self.load(number + 1)?;

@@ -95,7 +95,8 @@ pub(crate) fn open_if<D: Disk, E: From<JournalError>>(
     let mut records: Vec<Record<&Entry>> = Vec::new();
     if newest_bytes.is_empty() && newest_segment > 1 {
         // The newest segment's first batch was torn. Repeat the rotation.
-        let (hard_state, last) = (log.state.hard_state, log.last());
+        let hard_state = log.state.hard_state;
+        let last = log.last();
         let run_id = previous_run_id;
         records.push(Record::Head { incarnation: previous, run_id, hard_state, last });
         closed.push(ClosedSegment::new(newest_segment - 1, last.index));
@@ -112,7 +113,8 @@ pub(crate) fn open_if<D: Disk, E: From<JournalError>>(
     // The snapshot covers the segments before a gap, or `join_snapshot` would have failed.
     closed.splice(..0, leftovers.into_iter().map(|it| ClosedSegment::new(it, Index::ZERO)));
     let journal = Journal::resume(disk, options, active, closed, incarnation, &log);
-    let (hard_state, entries) = (log.state.hard_state, Vec::new());
+    let hard_state = log.state.hard_state;
+    let entries = Vec::new();
     Ok((journal, Recovered { hard_state, snapshot, entries, incarnation, run_id, report }, log))
 }
 

@@ -128,7 +128,8 @@ impl RecoveredState {
             return Err("a segment's head has numbers out of range");
         }
         self.start = Some(start);
-        (self.hard_state, self.base) = (hard_state, last);
+        self.hard_state = hard_state;
+        self.base = last;
         self.needs = last.index;
         Ok(())
     }

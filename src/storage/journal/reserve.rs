@@ -201,7 +201,8 @@ impl<D: Disk> Journal<D> {
     pub(super) fn ensure_space(&mut self, bytes: u64) -> Result<(), JournalError> {
         let Some(space) = &self.space else { return Ok(()) };
         let end = self.active.length_bytes + bytes;
-        let (inline_bytes, ahead_bytes) = (space.inline_bytes(), space.options.ahead_bytes);
+        let inline_bytes = space.inline_bytes();
+        let ahead_bytes = space.options.ahead_bytes;
         let fits = end <= space.reserved_bytes
             || space.ready_for(bytes).is_some()
             || (!self.exceeds_segment(end) && self.extend_active(end)? == Reserved::Some)

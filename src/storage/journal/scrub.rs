@@ -54,15 +54,16 @@ pub(crate) fn verify<R: DiskReader>(
     extent: Extent,
     open: impl Fn(&str, u64) -> io::Result<R>,
 ) -> Result<(), Flaw> {
-    let (mut chain, mut previous_end) = (None, None);
+    let mut chain = None;
+    let mut previous_end = None;
     for segment in extent.oldest..=extent.newest {
         let is_newest = segment == extent.newest;
         let limit_bytes = if is_newest { extent.newest_bytes } else { u64::MAX };
         let mut scan = Scan { journal_id: extent.journal_id, segment, chain, end_bytes: 0 };
         let read = open(&segment_name(segment), limit_bytes);
         let stop = read.and_then(|file| scan.run(&file, limit_bytes));
-        let (offset_bytes, invalid) =
-            (scan.end_bytes, |text| io::Error::new(io::ErrorKind::InvalidData, text));
+        let offset_bytes = scan.end_bytes;
+        let invalid = |text| io::Error::new(io::ErrorKind::InvalidData, text);
         let stop = stop.map_err(|source| Flaw { segment, offset_bytes, source })?;
         // A closed segment does not say where it ends. The first batch of its successor does.
         if let (0, Stop::OutOfOrder, Some(offset_bytes)) = (offset_bytes, stop, previous_end) {
@@ -73,7 +74,8 @@ pub(crate) fn verify<R: DiskReader>(
             let source = invalid("a batch is invalid or missing");
             return Err(Flaw { segment, offset_bytes, source });
         }
-        (chain, previous_end) = (scan.chain, Some(offset_bytes));
+        chain = scan.chain;
+        previous_end = Some(offset_bytes);
     }
     Ok(())
 }
@@ -99,12 +101,14 @@ impl Scan {
     /// Follows the chain, with about one batch in memory.
     fn run(&mut self, file: &impl DiskReader, limit_bytes: u64) -> io::Result<Stop> {
         let limit_bytes = limit_bytes.min(file.length_bytes()?);
-        let (mut window, mut wanted_bytes) = (Vec::new(), HEADER_BYTES);
+        let mut window = Vec::new();
+        let mut wanted_bytes = HEADER_BYTES;
         while self.end_bytes + wanted_bytes as u64 <= limit_bytes {
             // Growing by doubling would take up to four times the size of a large batch.
             window.reserve_exact(wanted_bytes + THROTTLE_CHUNK_BYTES as usize - window.len());
             while window.len() < wanted_bytes {
-                let (filled, from) = (window.len(), self.end_bytes + window.len() as u64);
+                let filled = window.len();
+                let from = self.end_bytes + window.len() as u64;
                 window.resize(filled + THROTTLE_CHUNK_BYTES.min(limit_bytes - from) as usize, 0);
                 file.read_at(from, &mut window[filled..])?;
             }
@@ -114,9 +118,11 @@ impl Scan {
             while let Some((header, _)) =
                 batch_at(&window, at, self.journal_id, self.segment, &chain)
             {
-                (at, chain) = (at + header.batch_bytes(), Chain::after(&header));
+                at = at + header.batch_bytes();
+                chain = Chain::after(&header);
             }
-            (self.chain, self.end_bytes) = (Some(chain), self.end_bytes + at as u64);
+            self.chain = Some(chain);
+            self.end_bytes = self.end_bytes + at as u64;
             window.drain(..at);
             wanted_bytes = match Header::decode(&window) {
                 None if window.len() < HEADER_BYTES => HEADER_BYTES,

@@ -37,7 +37,8 @@ pub struct Options {
 impl Options {
     /// Options with the default segment size.
     pub fn new(journal_id: u64, run_id: u64) -> Options {
-        let (segment_bytes, restored_at) = (limits::SEGMENT_BYTES, Index::ZERO);
+        let segment_bytes = limits::SEGMENT_BYTES;
+        let restored_at = Index::ZERO;
         Options { journal_id, run_id, segment_bytes, restored_at }
     }
 }
@@ -239,7 +240,8 @@ impl<D: Disk> Journal<D> {
             panic!("Leader Completeness: {reason}, from {} to {base}", self.compacted);
         }
         self.snapshot_published(base); // `Write` guarantees that the snapshot is durable
-        (self.compacted, self.last) = (base.last.index, base.last);
+        self.compacted = base.last.index;
+        self.last = base.last;
         record::encode(&Record::Base(base), &mut self.buffer);
     }
 
@@ -267,7 +269,8 @@ impl<D: Disk> Journal<D> {
 
     fn write_to_next_segment(&mut self, prior: PriorState) -> Result<(), JournalError> {
         let PriorState { hard_state, last } = prior;
-        let (incarnation, run_id) = (self.incarnation, self.options.run_id);
+        let incarnation = self.incarnation;
+        let run_id = self.options.run_id;
         let mut head = Vec::new();
         record::encode(&Record::Head { incarnation, run_id, hard_state, last }, &mut head);
         self.buffer.splice(HEADER_BYTES..HEADER_BYTES, head);

@@ -88,7 +88,8 @@ impl<R: DiskReader> Reader<R> {
             if let Err(reason) = checked {
                 // Rewind and spoil the CRC, so that every later call fails at this frame too.
                 self.block.clear();
-                (self.offset_bytes, self.crc) = (begin, !self.crc);
+                self.offset_bytes = begin;
+                self.crc = !self.crc;
                 return Err(self.damaged(reason));
             }
         }
@@ -105,7 +106,8 @@ impl<R: DiskReader> Reader<R> {
 
     /// Reads and verifies the rest of the file.
     pub fn verify(mut self) -> Result<Summary, SnapshotError> {
-        let (mut item_bytes, mut longest_item_bytes) = (0, 0);
+        let mut item_bytes = 0;
+        let mut longest_item_bytes = 0;
         while let Some(item) = self.next_item()? {
             item_bytes += item.len() as u64;
             longest_item_bytes = longest_item_bytes.max(item.len() as u64);
@@ -180,7 +182,8 @@ impl<R: DiskReader> Reader<R> {
     }
 
     fn damaged(&self, reason: &'static str) -> SnapshotError {
-        let (file, offset_bytes) = (self.file.clone(), self.offset_bytes);
+        let file = self.file.clone();
+        let offset_bytes = self.offset_bytes;
         SnapshotError::Damaged { file, offset_bytes, reason }
     }
 

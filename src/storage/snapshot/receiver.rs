@@ -29,7 +29,8 @@ impl<D: Disk> Receiver<D> {
     /// Appends a chunk. One that is out of order is refused with `Misplaced`, which changes
     /// nothing. After any other error the file is removed and the receiver is unusable.
     pub fn store(&mut self, offset_bytes: u64, bytes: &[u8]) -> Result<(), SnapshotError> {
-        let (stored_bytes, total_bytes) = (self.temporary.length_bytes(), self.total_bytes);
+        let stored_bytes = self.temporary.length_bytes();
+        let total_bytes = self.total_bytes;
         let left = total_bytes.saturating_sub(stored_bytes);
         if offset_bytes != stored_bytes || bytes.len() as u64 > left {
             let length_bytes = bytes.len();

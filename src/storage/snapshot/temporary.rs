@@ -120,7 +120,8 @@ impl<D: Disk> TemporaryFile<D> {
         file: SnapshotFile<D>,
         cluster_id: &str,
     ) -> Result<SnapshotFile<D>, SnapshotError> {
-        let (disk, last) = (self.disk.clone(), file.id().last);
+        let disk = self.disk.clone();
+        let last = file.id().last;
         let name = file_name(last);
         // Never replace an intact snapshot: it may be the only copy of the compacted log.
         let names = disk.list().map_err(io_error(&*disk, "listing", ""))?;

@@ -95,14 +95,16 @@ impl FragmentQueue {
         }
         let Some(frame) = self.waiting.front_mut() else { return };
         if let Some(command) = sole_command(frame).filter(|command| needs_fragments(command)) {
-            let (total_bytes, offset) = (command.len(), self.sent_bytes);
+            let total_bytes = command.len();
+            let offset = self.sent_bytes;
             self.sent_bytes = total_bytes.min(offset + FRAGMENT_BYTES);
             let bytes = &command.0[offset..self.sent_bytes];
             Fragment { total_bytes, offset, bytes }.encode(buffer);
             if self.sent_bytes < total_bytes {
                 return;
             }
-            (*command, self.sent_bytes) = (Command::from(&[][..]), 0);
+            *command = Command::from(&[][..]);
+            self.sent_bytes = 0;
         }
         frame.encode(buffer);
         self.waiting.pop_front();

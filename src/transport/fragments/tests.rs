@@ -14,7 +14,8 @@ struct Connection {
 impl Connection {
     /// Returns the frames that arrive at once.
     fn send(&mut self, frame: &MessageBatch) -> Vec<MessageBatch> {
-        let (mut frame, mut bytes) = (frame.clone(), Vec::new());
+        let mut frame = frame.clone();
+        let mut bytes = Vec::new();
         self.queue.hold_back(&mut frame);
         frame.encode(&mut bytes);
         self.receive(&bytes).expect("the frame is valid")
@@ -124,7 +125,8 @@ fn fragments_that_do_not_fit_together_end_the_connection() {
         frame.encode(&mut buffer);
         Connection::default().receive(&buffer)
     };
-    let (whole, empty) = ([(5, 0, &b"sm"[..]), (5, 2, b"all")], Command::from(&[][..]));
+    let whole = [(5, 0, &b"sm"[..]), (5, 2, b"all")];
+    let empty = Command::from(&[][..]);
     assert_eq!(result(&whole, forward(1, 0, empty)), Ok(vec![forward(1, 0, small())]));
     assert!(result(&whole, forward(1, 0, small())).is_err());
     assert!(result(&whole, append(1, None, 1)).is_err());

@@ -89,7 +89,8 @@ pub(super) fn conclude(
 }
 
 fn check_cluster_version(peer: &PeerReport, history: &dyn PeerHistory) -> Result<(), Refusal> {
-    let (server, supported) = (peer.identity.server, peer.cluster_version);
+    let server = peer.identity.server;
+    let supported = peer.cluster_version;
     history.note_cluster_version(server, supported);
     let required = history.cluster_versions().required;
     if supported < required {

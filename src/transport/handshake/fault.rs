@@ -49,7 +49,8 @@ pub(in crate::transport) fn request(
     fault: &ClusterFault,
     deadline: Instant,
 ) -> Result<String, HandshakeError> {
-    let (sender, cluster_id) = (ours.server, ours.cluster_id.clone());
+    let sender = ours.server;
+    let cluster_id = ours.cluster_id.clone();
     let body = to_bytes(&Request { sender, receiver, cluster_id, fault: fault.clone() });
     wire::send(channel, &Packet { version: PEER_PROTOCOL_VERSION, kind: FAULT, body }, deadline)?;
     let reply = wire::receive(channel, deadline)?;
@@ -108,7 +109,9 @@ mod tests {
         for pin in golden.lines().filter(|line| line.starts_with("ClusterFault::")) {
             let words: Vec<&str> = pin.splitn(3, ' ').collect();
             let fault = serde_json::from_str(words[2]).expect("a fault in JSON");
-            let (sender, receiver, cluster_id) = (ServerId(1), ServerId(2), "c".to_owned());
+            let sender = ServerId(1);
+            let receiver = ServerId(2);
+            let cluster_id = "c".to_owned();
             let bytes = to_bytes(&Request { sender, receiver, cluster_id, fault });
             let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
             assert_eq!(hex, format!("{prefix}{}", words[1]));

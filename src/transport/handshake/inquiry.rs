@@ -149,7 +149,8 @@ pub(in crate::transport) fn answer_all(
         }
         let idle_until = Instant::now() + Duration::from_millis(INQUIRY_IDLE_MS_MAX);
         let Ok(next) = wire::receive(channel, idle_until) else { return Ok(()) };
-        (first, deadline) = (next, Instant::now() + HANDSHAKE_TIMEOUT);
+        first = next;
+        deadline = Instant::now() + HANDSHAKE_TIMEOUT;
     }
 }
 
@@ -182,7 +183,8 @@ pub(crate) fn is_empty_refusal(error: &HandshakeError) -> bool {
 
 fn check(request: &Request, ours: &Party) -> Result<(), Refusal> {
     check_cluster(&request.sender.cluster, ours)?;
-    let (expected, found) = (ServerId(request.receiver), ServerId(ours.place));
+    let expected = ServerId(request.receiver);
+    let found = ServerId(ours.place);
     if expected == found { Ok(()) } else { Err(Refusal::Server { expected, found }) }
 }
 
@@ -251,7 +253,8 @@ mod tests {
         let deadline = Instant::now() + Duration::from_secs(20);
         let server = thread::spawn(move || {
             let (socket, _) = listener.accept().expect("a client has connected");
-            let (channel, ours) = (Channel::plain(&socket), Party::new("blue~1f", 1002));
+            let channel = Channel::plain(&socket);
+            let ours = Party::new("blue~1f", 1002);
             answer(channel, wire::receive(channel, deadline)?, &ours, deadline, |it| Ok(it.body))
         });
         let socket = socket.expect("the listener is open");

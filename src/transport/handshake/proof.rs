@@ -296,7 +296,8 @@ mod tests {
     fn connects(dialler: &PeerKeys, acceptor: &PeerKeys, place: u32) -> bool {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let socket = TcpStream::connect(listener.local_addr().expect("it is bound"));
-        let (socket, accepted) = (socket.expect("it listens"), listener.accept().expect("too").0);
+        let socket = socket.expect("it listens");
+        let accepted = listener.accept().expect("too").0;
         let deadline = Instant::now() + Duration::from_secs(20);
         thread::scope(|scope| {
             scope.spawn(|| {

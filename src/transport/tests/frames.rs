@@ -170,9 +170,13 @@ fn largest_frame(entries: Vec<Entry>, commands: Vec<Command>) -> MessageBatch {
         match_index: far.index,
         mismatch: Some(Mismatch { prev_index: far.index, hint: far }),
     };
-    let (term, leader_commit, heartbeat_seq) = (far.term, far.index, HeartbeatSeq(NUMBER_MAX));
+    let term = far.term;
+    let leader_commit = far.index;
+    let heartbeat_seq = HeartbeatSeq(NUMBER_MAX);
     let append = AppendEntries { term, prev, entries, leader_commit, heartbeat_seq };
-    let (incarnation, attempt, part) = (u64::MAX, u64::MAX, u64::MAX);
+    let incarnation = u64::MAX;
+    let attempt = u64::MAX;
+    let part = u64::MAX;
     let forward = PeerMessage::Forward { incarnation, attempt, part, commands };
     let request = ReadRequestId { incarnation, sequence: u64::MAX };
     let mut gateway = vec![PeerMessage::ReadRefused { request }; 10_000];

@@ -26,7 +26,8 @@ use socket2::SockRef;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn identity(cluster: &str, server: u32) -> Identity {
-    let (server, run_id) = (ServerId(server), u64::from(server) + 100);
+    let run_id = u64::from(server) + 100;
+    let server = ServerId(server);
     let directory = Some(run_id + 1000);
     let membership = (1..=3).map(ServerId).collect();
     Identity {
@@ -98,7 +99,8 @@ fn connect<T>(dialler: impl FnOnce(&str) -> T) -> (T, Result<Inbound, HandshakeE
 fn linked() -> (PeerLink, Inbound) {
     let (dialled, inbound) =
         connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
-    let (link, dialled) = (PeerLink::default(), dialled.expect("the handshake succeeds"));
+    let link = PeerLink::default();
+    let dialled = dialled.expect("the handshake succeeds");
     super::prepare_for_filling(&dialled.stream);
     link.install(dialled.stream, None);
     (link, inbound.expect("the handshake succeeds"))
@@ -161,7 +163,8 @@ fn assert_names(dialler_error: &str, error: &HandshakeError, values: &[&str]) {
 /// S92: two clusters must not merge. The refusal names both, even with ids of the maximum length.
 #[test]
 fn another_cluster_is_refused() {
-    let (theirs, ours) = ("b".repeat(CLUSTER_ID_BYTES_MAX), "a".repeat(CLUSTER_ID_BYTES_MAX));
+    let theirs = "b".repeat(CLUSTER_ID_BYTES_MAX);
+    let ours = "a".repeat(CLUSTER_ID_BYTES_MAX);
     let (dialler_error, error) = refusal(&identity(&theirs, 1), 2, &identity(&ours, 2));
     assert!(matches!(error, HandshakeError::Refused(Refusal::Cluster { .. })));
     assert_names(&dialler_error, &error, &[&format!("{theirs:?}"), &format!("{ours:?}")]);
@@ -212,7 +215,8 @@ fn two_processes_under_one_id_are_refused() {
     let twin = Identity { run_id: 0xabc, ..identity("a", 2) };
     let (dialler_error, error) = refusal(&twin, 2, &identity("a", 2));
     assert!(matches!(error, HandshakeError::Refused(Refusal::Twice { .. })));
-    let (theirs, ours) = (format!("{:016x}", 0xabc), format!("{:016x}", 102));
+    let theirs = format!("{:016x}", 0xabc);
+    let ours = format!("{:016x}", 102);
     assert_names(&dialler_error, &error, &["n2", &theirs, &ours]);
 }
 
@@ -235,7 +239,8 @@ impl PeerHistory for FixedHistory {
 #[test]
 fn either_side_refuses_a_conflicting_history() {
     let history = FixedHistory(Run { incarnation: 5, run_id: 7 });
-    let (ours, theirs) = (identity("a", 2), identity("a", 1));
+    let ours = identity("a", 2);
+    let theirs = identity("a", 1);
     let (dialled, inbound) = connect_to(&ours, &history, |at| {
         dial(at, None, CONNECT_TIMEOUT, &theirs, ServerId(2), &NoHistory)
     });
@@ -398,7 +403,8 @@ impl PeerHistory for Upgraded {
 /// A server that could not execute the log is refused, whichever side dials.
 #[test]
 fn a_peer_below_the_cluster_version_is_refused() {
-    let (ours, theirs) = (identity("a", 1), identity("a", 2));
+    let ours = identity("a", 1);
+    let theirs = identity("a", 2);
     let dial_with = |at: &str, history: &dyn PeerHistory| {
         dial(at, None, CONNECT_TIMEOUT, &ours, ServerId(2), history).map_err(|it| it.to_string())
     };
@@ -783,7 +789,8 @@ fn in_shortage() {
     let (mut listener, address) = listener();
     let address: SocketAddr = address.parse().expect("it is numeric");
     let closer = listener.closer();
-    let (mut refused, accepted) = (client(), client());
+    let mut refused = client();
+    let accepted = client();
     let limit = Rlimit { current: Some(64), maximum: Some(64) };
     setrlimit(Resource::Nofile, limit).expect("a limit may be lowered");
     let null = || std::fs::File::open("/dev/null");

@@ -38,7 +38,8 @@ impl Side {
 
     fn joined(id: u32) -> Side {
         let mut side = Side::new(id);
-        (side.identity.membership, side.identity.has_joined) = (Vec::new(), true);
+        side.identity.membership = Vec::new();
+        side.identity.has_joined = true;
         side
     }
 }
@@ -69,7 +70,8 @@ impl PeerHistory for Side {
 fn refuse(dialler: Side, acceptor: Side, words: &str) -> [Option<Verdict>; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let stream = TcpStream::connect(listener.local_addr().expect("an address")).expect("connect");
-    let (from, to) = (dialler.identity.server, acceptor.identity.server);
+    let from = dialler.identity.server;
+    let to = acceptor.identity.server;
     let deadline = Instant::now() + Duration::from_secs(20);
     let accepting = thread::spawn(move || {
         let (stream, _) = listener.accept().expect("accept");
@@ -92,7 +94,8 @@ fn a_peer_that_is_too_old_is_no_conflict() {
 
 #[test]
 fn an_initial_member_that_claims_to_have_joined_is_a_conflict_only_if_it_reports_its_log() {
-    let (old, words) = (|| Side { standing: None, ..Side::joined(3) }, "n3 is an initial member");
+    let old = || Side { standing: None, ..Side::joined(3) };
+    let words = "n3 is an initial member";
     assert_eq!(refuse(Side::new(1), old(), words)[0], None);
     assert_eq!(refuse(old(), Side::new(1), words)[1], None);
     assert_eq!(refuse(Side::new(1), Side::joined(3), words), [Some(Verdict::Conflict); 2]);

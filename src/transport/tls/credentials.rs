@@ -201,13 +201,16 @@ impl Loaded {
 
 fn check_as_peers_do(key: &CertifiedKey, verifier: &PeerVerifier, own: u32) -> Result<(), Error> {
     let verifier = PeerVerifier { server: Some(own), ..verifier.clone() };
-    let (certificate, intermediates, now) = (&key.cert[0], &key.cert[1..], UnixTime::now());
+    let certificate = &key.cert[0];
+    let intermediates = &key.cert[1..];
+    let now = UnixTime::now();
     verifier.verify_client_cert(certificate, intermediates, now)?;
     verifier.check_acceptor(certificate, intermediates, now)
 }
 
 pub(super) fn certified_key(cert_file: &Path, key_file: &Path) -> Result<CertifiedKey, TlsError> {
-    let (chain, key) = (pem::certificates(cert_file)?, pem::key(key_file)?);
+    let chain = pem::certificates(cert_file)?;
+    let key = pem::key(key_file)?;
     let pair = |chain: &[_]| CertifiedKey::from_der(chain.to_vec(), key.clone_key(), &provider());
     pair(&chain).map_err(|error| match error {
         Error::InconsistentKeys(_) if chain.chunks(1).any(|one| pair(one).is_ok()) => {

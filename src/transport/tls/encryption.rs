@@ -62,7 +62,8 @@ struct Output {
 impl Encryption {
     /// Takes over a connection after its handshake, with any data that came along with that.
     pub fn new(connection: impl Into<Connection>) -> Encryption {
-        let (mut connection, mut input) = (connection.into(), Input::default());
+        let mut connection = connection.into();
+        let mut input = Input::default();
         connection.set_buffer_limit(None);
         input.take_plaintext(&mut connection);
         Encryption {
@@ -136,7 +137,8 @@ impl Encryption {
         bytes: &[u8],
         mut send: impl FnMut(&[u8]) -> io::Result<usize>,
     ) -> io::Result<usize> {
-        let (mut output, mut written) = (self.output.lock(), 0);
+        let mut output = self.output.lock();
+        let mut written = 0;
         while written < bytes.len() {
             let rest = &bytes[written..];
             if output.encrypted_bytes == 0 {

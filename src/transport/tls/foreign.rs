@@ -95,7 +95,8 @@ impl ServerCertVerifier for Verifier {
                 return Err(CertificateError::Expired.into());
             }
         } else {
-            let (roots, all) = (&self.roots, self.algorithms.all);
+            let roots = &self.roots;
+            let all = self.algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, all)?;
         }
         if self.checks == Checks::IssuerAndHostname {

@@ -68,7 +68,8 @@ impl RenewalWatch {
     pub(crate) fn poll(&mut self) -> Option<Result<(), TlsError>> {
         let versions = Versions::of(self.credentials.settings());
         if versions != self.seen {
-            (self.seen, self.is_reported) = (versions, false);
+            self.seen = versions;
+            self.is_reported = false;
             *self.credentials.reload_error.lock() = None;
             return None;
         }

@@ -38,7 +38,8 @@ impl Site {
     }
 
     fn issue(&self, cluster: &str, server: u32, validity: Validity) -> Issued {
-        let (name, hosts) = (PeerName::new(cluster, server), ["localhost".to_owned()]);
+        let name = PeerName::new(cluster, server);
+        let hosts = ["localhost".to_owned()];
         self.authority.issue_server(&name, &hosts, validity).expect("the names are valid")
     }
 
@@ -66,7 +67,8 @@ impl Site {
 
     /// Certificates that cannot speak for a server of the cluster `c`, each with the reason.
     fn impostors(&self) -> [(Issued, &'static str); 5] {
-        let (now, hour) = (SystemTime::now(), Duration::from_secs(3600));
+        let now = SystemTime::now();
+        let hour = Duration::from_secs(3600);
         [
             (self.issue("c", 1, now - 2 * hour..now - hour), "expired at"),
             (self.issue("c", 1, now + hour..now + 2 * hour), "not valid before"),
@@ -103,7 +105,8 @@ fn connect(
 #[test]
 fn peers_prove_their_names_to_each_other() {
     let site = Site::new();
-    let (one, two) = (site.server(1), site.server(2));
+    let one = site.server(1);
+    let two = site.server(2);
     let ends = connect(one.for_dialling(2), two.for_accepting_peers()).expect("both are valid");
     let names = ends.map(|end| peer_name(&end));
     assert_eq!(names, [2, 1].map(|server| Some(PeerName::new("c", server))));
@@ -140,7 +143,8 @@ fn a_server_has_exactly_one_name() {
 fn a_failed_reload_keeps_the_old_certificate() {
     let site = Site::new();
     let credentials = site.server(1);
-    let (old, new) = (credentials.certificate(), site.issue("c", 1, days(9)));
+    let old = credentials.certificate();
+    let new = site.issue("c", 1, days(9));
     site.write("cert", &new.certificate);
     let error = credentials.reload().expect_err("the key is the old one");
     assert!(error.to_string().contains("it is not the key of"), "{error}");
@@ -185,9 +189,12 @@ fn receive(wire: &mut VecDeque<u8>, buffer: &mut [u8]) -> io::Result<usize> {
 #[test]
 fn bytes_arrive_once_and_in_order_through_a_socket_that_is_often_full() {
     for seed in 0..8 {
-        let ([writer, reader], mut random) = (encrypted_pair(), fastrand::Rng::with_seed(seed));
+        let [writer, reader] = encrypted_pair();
+        let mut random = fastrand::Rng::with_seed(seed);
         let sent: Vec<u8> = (0..150_000).map(|_| random.u8(..)).collect();
-        let (mut wire, mut written, mut received) = (VecDeque::new(), 0, Vec::<u8>::new());
+        let mut wire = VecDeque::new();
+        let mut written = 0;
+        let mut received = Vec::<u8>::new();
         while received.len() < sent.len() {
             let end = sent.len().min(written + (1 << random.u32(..18)));
             let mut space = random.usize(..20_000);
@@ -214,7 +221,8 @@ fn bytes_arrive_once_and_in_order_through_a_socket_that_is_often_full() {
 
 #[test]
 fn input_after_a_close_is_discarded_even_if_it_is_invalid() {
-    let ([writer, reader], mut wire) = (encrypted_pair(), VecDeque::new());
+    let [writer, reader] = encrypted_pair();
+    let mut wire = VecDeque::new();
     reader.close(|bytes| Ok(bytes.len()));
     writer.write(b"PING\n", |bytes| io::Write::write(&mut wire, bytes)).expect("it fits");
     *wire.back_mut().expect("it is not empty") ^= 1;
@@ -226,7 +234,8 @@ fn input_after_a_close_is_discarded_even_if_it_is_invalid() {
 #[test]
 fn the_input_ends_after_its_data_with_a_close_or_an_error() {
     for is_damaged in [false, true] {
-        let ([writer, reader], mut wire) = (encrypted_pair(), VecDeque::new());
+        let [writer, reader] = encrypted_pair();
+        let mut wire = VecDeque::new();
         writer.write(b"PING\n", |bytes| io::Write::write(&mut wire, bytes)).expect("it fits");
         writer.close(|bytes| io::Write::write(&mut wire, bytes));
         *wire.back_mut().expect("it is not empty") ^= u8::from(is_damaged);
@@ -240,7 +249,8 @@ fn the_input_ends_after_its_data_with_a_close_or_an_error() {
 
 #[test]
 fn a_key_update_during_a_write_follows_it() {
-    let ([writer, _], mut records) = (encrypted_pair(), 0);
+    let [writer, _] = encrypted_pair();
+    let mut records = 0;
     let send = |bytes: &[u8]| {
         records += 1;
         if records == 1 {

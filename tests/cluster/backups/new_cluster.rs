@@ -166,10 +166,12 @@ fn a_backup_under_load_is_restored_into_a_new_cluster() {
 /// Runs `during` while a client writes pairs. Returns the highest number that was acknowledged
 /// before `during` began.
 fn under_load(cluster: &Cluster, during: impl FnOnce()) -> u64 {
-    let (stop, acknowledged) = (AtomicBool::new(false), AtomicU64::new(0));
+    let stop = AtomicBool::new(false);
+    let acknowledged = AtomicU64::new(0);
     std::thread::scope(|scope| {
         let mut client = cluster.client(cluster.leader());
-        let (stop, acknowledged) = (&stop, &acknowledged);
+        let stop = &stop;
+        let acknowledged = &acknowledged;
         scope.spawn(move || {
             let mut number = 0;
             while !stop.load(Ordering::Relaxed) {
@@ -208,7 +210,8 @@ fn small() -> (Cluster, PathBuf) {
 fn a_backup_is_complete_when_polled() {
     let cluster = Cluster::start(1);
     let _idle = Driver::Polling.select(&cluster);
-    let (mut client, value) = (cluster.client(1), "v".repeat(50_000));
+    let mut client = cluster.client(1);
+    let value = "v".repeat(50_000);
     for number in 0..30 {
         assert_eq!(client.retry(&format!("SET key{number} {value}")), "+OK");
     }

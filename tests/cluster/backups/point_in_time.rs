@@ -77,7 +77,8 @@ fn a_flushall_is_undone_after_all_disks_are_lost_and_again_in_the_restored_clust
         (1..=3).for_each(|id| lose_disk(cluster, id));
 
         let flush = find(cluster, "backups --command flushall").pop().expect("an entry");
-        let (index, flushed) = (number(&flush, "index"), number(&flush, "version"));
+        let index = number(&flush, "index");
+        let flushed = number(&flush, "version");
         assert!((version + 1..seen).contains(&flushed), "{version} {flush} {seen}");
         assert_eq!(index == flushed, round == 1, "a restored cluster has an offset");
         // Both kinds of index name the same entry, or the servers would reject each other.
@@ -199,8 +200,10 @@ fn archive_three_runs() -> (Cluster, [u64; 3]) {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_missing_damaged_torn_or_foreign_file_is_refused_with_the_range_that_can_be_restored() {
-    let ((cluster, [first, _, last]), (other, _)) = (archive_three_runs(), archive_three_runs());
-    let (cluster, files) = (&cluster, archived_files(&cluster));
+    let (cluster, [first, _, last]) = archive_three_runs();
+    let (other, _) = archive_three_runs();
+    let files = archived_files(&cluster);
+    let cluster = &cluster;
     run(cluster, "log verify backups", 0);
     says(cluster, &restore("backups", 1, last + 100), 12, &format!("to {last}@T"));
 
@@ -256,7 +259,8 @@ fn each_server_restores_its_own_directory_to_a_time_but_to_no_uncommitted_entry(
         find(cluster, "data-1 --key key").pop().filter(|last| last["time"] != time)
     });
     let flushed = write(cluster, "FLUSHALL");
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     wait_for("a snapshot", LEADER_TIMEOUT, || {
         Connection::open(&cluster.address(leader)).request("RAFT SNAPSHOT");
         cluster.status(leader).filter(|status| status.snapshot >= flushed)
@@ -336,7 +340,8 @@ fn a_restore_skips_what_the_cluster_has_skipped_or_refuses_if_the_files_disagree
     cluster.kill(1);
     let found = find(cluster, "backups --key fatal").pop().expect("an entry");
     let entry = format!("{}@T{}", found["index"], found["term"]);
-    let (file, other_place) = (archived_files(cluster).pop(), cluster.path().join("other-log"));
+    let file = archived_files(cluster).pop();
+    let other_place = cluster.path().join("other-log");
     let file = file.expect("a file");
     fs::create_dir(&other_place).expect("a writable directory");
     fs::copy(&file, other_place.join(file.file_name().expect("a name"))).expect("a copy");

@@ -47,7 +47,8 @@ fn assert_refuses_feed(cluster: &Cluster, lost: u64) {
 fn two_clusters_from_one_backup_share_no_index() {
     let old = Cluster::start(1);
     let file = backup(&old);
-    let (first, second) = (Cluster::prepare(2), Cluster::prepare(2));
+    let first = Cluster::prepare(2);
+    let second = Cluster::prepare(2);
     let versions = [&first, &second].map(|cluster| restore_and_write(cluster, &file));
     assert!(versions[0].abs_diff(versions[1]) > 1_000_000, "{versions:?}");
     assert_refuses_feed(&first, versions[1]);
@@ -57,7 +58,8 @@ fn two_clusters_from_one_backup_share_no_index() {
 #[test]
 fn a_single_server_gets_new_indexes_under_the_same_cluster_id() {
     let old = Cluster::start(1);
-    let (file, new) = (backup(&old), Cluster::prepare(1));
+    let file = backup(&old);
+    let new = Cluster::prepare(1);
     let lost = restore_and_write(&new, &file);
     new.kill(1);
     fs::remove_dir_all(new.data(1)).expect("a writable directory");

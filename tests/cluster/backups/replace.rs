@@ -129,7 +129,8 @@ fn a_read_replica_with_a_block_is_not_made_a_voter_unasked() {
 fn a_server_that_has_moved_is_not_restored_at_its_old_address() {
     let cluster = &Cluster::start(1);
     let file = fs::read_to_string(cluster.config()).expect("read cluster.toml");
-    let (old, new) = (cluster.address(1), format!("127.0.0.1:{}", free_ports(1)[0]));
+    let old = cluster.address(1);
+    let new = format!("127.0.0.1:{}", free_ports(1)[0]);
     run(cluster, "backup --to backup", 0);
     run(cluster, &format!("member update 1 --client {new}"), 0);
     wait_for("the address is stored", LEADER_TIMEOUT, || {

@@ -46,7 +46,8 @@ fn backups_are_retried_rotated_and_restorable_and_leave_other_files_alone() {
         "1-20190101T000000Z-1.snap.copy",
         "2-20190101T000000Z-1.snap",
     ];
-    let (kept, prepared) = (kept.map(name), cluster.path().join("prepared"));
+    let kept = kept.map(name);
+    let prepared = cluster.path().join("prepared");
     fs::create_dir(&prepared).expect("a writable directory");
     for name in removed.iter().chain(&kept) {
         fs::write(prepared.join(name), "").expect("a writable directory");
@@ -177,7 +178,8 @@ fn a_volume_that_has_gone_is_a_problem_until_it_returns_or_its_record_is_deleted
     cluster.set("backup", "directory = \"backups\"\ninterval_s = 1\nkeep = 1");
     cluster.start_all();
     wait_for_log(&cluster, "wrote backup=", 2);
-    let (missing, ended) = ("problem backups-missing:", "problem backups-missing has ended");
+    let missing = "problem backups-missing:";
+    let ended = "problem backups-missing has ended";
     assert!(!cluster.log_text(1).contains(missing), "retention is no problem");
     let volume = cluster.path().join("volume");
     let unmount = || {

@@ -87,7 +87,8 @@ fn a_queue_that_a_worker_empties_at_once_comes_back_only_once() {
     write(client, &["RPUSH jobs only"]);
     let before = flush(cluster, client);
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let (proxy, server) = (listener.local_addr().expect("an address"), cluster.address(1));
+    let proxy = listener.local_addr().expect("an address");
+    let server = cluster.address(1);
     // With --delete, each pass ends with INFO.
     let worker = thread::spawn(move || {
         let work = || assert_eq!(Connection::open(&server).call("LPOP jobs"), "+only");
@@ -102,7 +103,8 @@ fn a_queue_that_a_worker_empties_at_once_comes_back_only_once() {
 /// Forwards one connection to `server`, and calls `before` once, before it forwards `command`.
 fn intercept(listener: &TcpListener, server: &str, command: &[u8], before: impl FnOnce()) {
     let (tool, _) = listener.accept().expect("a connection");
-    let (server, mut before) = (TcpStream::connect(server).expect("the server"), Some(before));
+    let server = TcpStream::connect(server).expect("the server");
+    let mut before = Some(before);
     thread::scope(|scope| {
         scope.spawn(|| io::copy(&mut &server, &mut &tool));
         let mut buffer = vec![0; 1 << 16];
@@ -129,7 +131,8 @@ fn a_key_that_a_client_creates_during_the_import_is_not_overwritten() {
         write(client, &["DEL raced", old, "SET other old"]);
         let before = flush(cluster, client);
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let (proxy, server) = (listener.local_addr().expect("an address"), cluster.address(1));
+        let proxy = listener.local_addr().expect("an address");
+        let server = cluster.address(1);
         let writer = thread::spawn(move || {
             let race = || write(&mut Connection::open(&server), &["SET raced new"]);
             intercept(&listener, &server, command.as_bytes(), race);

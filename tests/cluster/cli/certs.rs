@@ -61,7 +61,8 @@ impl Site {
     fn changes(&self, line: &str, expected: i32) -> String {
         let before = self.files();
         self.run(line, expected);
-        let (after, mut all) = (self.files(), before.clone());
+        let after = self.files();
+        let mut all = before.clone();
         all.extend(after.clone());
         let changed = all.into_keys().filter(|name| before.get(name) != after.get(name));
         changed.collect::<Vec<_>>().join(" ")
@@ -88,7 +89,8 @@ fn certs_creates_private_keys_and_then_only_what_is_missing() {
     assert_eq!(["tls", "tls/ca.key", "tls/server-2.key"].map(mode), [0o700, 0o600, 0o600]);
     let chain = pem::certificates(&site.path("tls/server-2.pem")).expect("a certificate");
     let info = CertificateInfo::parse(&chain[0]).expect("a certificate");
-    let (now, hour) = (SystemTime::now(), Duration::from_secs(3600));
+    let now = SystemTime::now();
+    let hour = Duration::from_secs(3600);
     assert!(info.not_before < now - 14 * hour);
     assert!((now + 959 * hour..now + 961 * hour).contains(&info.not_after));
 
@@ -262,7 +264,8 @@ fn the_password_variable_of_redis_is_not_sent_unasked() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("it is bound").to_string();
     let server = thread::spawn(move || {
-        let (mut socket, mut request) = (listener.accept().expect("a client").0, [0; 14]);
+        let mut socket = listener.accept().expect("a client").0;
+        let mut request = [0; 14];
         socket.read_exact(&mut request).expect("a request");
         socket.write_all(b"-LOADING starting\r\n").expect("an open socket");
         request

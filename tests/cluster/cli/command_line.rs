@@ -228,7 +228,8 @@ fn log_verify_agrees_with_serve() {
     let config = parent.path().join("cluster.toml");
     let text = fs::read_to_string(SAMPLE).expect("the sample");
     fs::write(&config, text.replace("change-me", "blue")).expect("a file");
-    let (config, data) = (config.to_str().expect("UTF-8"), parent.path().join("1"));
+    let config = config.to_str().expect("UTF-8");
+    let data = parent.path().join("1");
     let path = data.to_str().expect("UTF-8");
     let init = ["init", "--config", config, "--id", "1", "--data", path];
     assert_eq!(run(&mut raft_server(&init)).0, Some(0));

@@ -23,7 +23,8 @@ fn text(path: &Path) -> &str {
 
 /// The text of each file below `directory`.
 fn contents(directory: &Path) -> BTreeMap<PathBuf, String> {
-    let (mut files, mut pending) = (BTreeMap::new(), vec![directory.to_owned()]);
+    let mut files = BTreeMap::new();
+    let mut pending = vec![directory.to_owned()];
     while let Some(path) = pending.pop() {
         match fs::read_dir(&path) {
             Ok(entries) => pending.extend(entries.map(|entry| entry.expect("an entry").path())),
@@ -129,7 +130,9 @@ fn only_the_mutated_file_tells_two_hidden_mutants_apart() {
 fn a_wrong_request_is_refused_and_writes_nothing() {
     let temporary = tempfile::tempdir().expect("a directory");
     let outside = temporary.path();
-    let (file, new, link) = (outside.join("file"), outside.join("new"), outside.join("link"));
+    let file = outside.join("file");
+    let new = outside.join("new");
+    let link = outside.join("link");
     fs::write(&file, "mine").expect("a file");
     // A checkout of its own, so that a failure cannot write into the real source.
     let checkout = &outside.join("checkout");

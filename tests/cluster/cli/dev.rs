@@ -119,7 +119,8 @@ fn assert_serves_after_printing(directory: &Path, base_port: u16) {
 
 #[test]
 fn under_nohup_a_local_cluster_outlives_a_hangup_and_its_reader() {
-    let (directory, base_port) = (tempfile::tempdir().expect("a directory"), free_base_port());
+    let directory = tempfile::tempdir().expect("a directory");
+    let base_port = free_base_port();
     let (mut dev, stdout) = start_with("exec nohup", directory.path(), base_port);
     drop(stdout);
     kill_process(Pid::from_child(&dev.0), Signal::HUP).expect("a child");
@@ -132,7 +133,8 @@ fn under_nohup_a_local_cluster_outlives_a_hangup_and_its_reader() {
 #[cfg(target_os = "linux")]
 fn a_local_cluster_outlives_its_terminal() {
     use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
-    let (directory, base_port) = (tempfile::tempdir().expect("a directory"), free_base_port());
+    let directory = tempfile::tempdir().expect("a directory");
+    let base_port = free_base_port();
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
     let terminal = openpt(flags).expect("a terminal");
     let output = unlockpt(&terminal).and_then(|()| ioctl_tiocgptpeer(&terminal, flags));
@@ -146,7 +148,8 @@ fn a_local_cluster_outlives_its_terminal() {
 
 #[test]
 fn a_local_cluster_listens_on_both_addresses_of_localhost() {
-    let (directory, base_port) = (tempfile::tempdir().expect("a directory"), free_base_port());
+    let directory = tempfile::tempdir().expect("a directory");
+    let base_port = free_base_port();
     let _dev = start_with("exec", directory.path(), base_port);
     for host in ["127.0.0.1", "::1"].into_iter().filter(|it| TcpListener::bind((*it, 0)).is_ok()) {
         for offset in [1, 201, 301] {
@@ -158,7 +161,8 @@ fn a_local_cluster_listens_on_both_addresses_of_localhost() {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_local_cluster_starts_twice_in_a_folder_that_refuses_chmod() {
-    let (directory, base_port) = (tempfile::tempdir().expect("a directory"), free_base_port());
+    let directory = tempfile::tempdir().expect("a directory");
+    let base_port = free_base_port();
     let source = "#include <errno.h>
         int chmod() { errno = EPERM; return -1; }
         int fchmod() { errno = EPERM; return -1; }";
@@ -189,7 +193,8 @@ fn a_local_cluster_waits_for_a_late_leader_and_says_so() {
 #[test]
 fn the_command_of_the_unit_reports_when_it_serves_and_when_it_stops() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (config, socket) = (directory.path().join("cluster.toml"), directory.path().join("notify"));
+    let config = directory.path().join("cluster.toml");
+    let socket = directory.path().join("notify");
     let port = free_base_port() + 1;
     let addresses = format!("client = '127.0.0.1:{port}'\npeer = '127.0.0.1:{}'", port + 100);
     fs::write(&config, format!("[cluster]\nid = 'unit'\n[[server]]\nid = 1\n{addresses}\n"))

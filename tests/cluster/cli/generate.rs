@@ -46,7 +46,8 @@ fn a_cluster_that_other_hosts_reach_without_a_password_needs_a_decision_and_gets
     for arguments in [&["config"][..], &["config", "--hosts", "localhost,127.0.0.1,::1"]] {
         assert!(parse(&generate(arguments)).dashboard.enabled);
     }
-    let (open, secure) = (with_warning(&["kubernetes"]), generate(&["kubernetes", "--secure"]));
+    let open = with_warning(&["kubernetes"]);
+    let secure = generate(&["kubernetes", "--secure"]);
     assert!(open.contains("\nkind: NetworkPolicy\n") && !config_map(&open).dashboard.enabled);
     let (_, undecided, stderr) = run(&mut raft_server(&["generate", "kubernetes"]));
     assert!(stderr.contains("the pods will refuse to start"), "{stderr}");
@@ -60,7 +61,8 @@ fn every_configuration_has_a_new_cluster_id_and_the_default_settings() {
     let [one, other] = [(); 2].map(|()| generate(&["config"]));
     assert!(!one.contains("placeholder"), "{one}");
     assert!(one.contains("\nsentinel = \"127.0.0.1:7303\"\n"), "{one}");
-    let (one, other) = (parse(&one), parse(&other));
+    let one = parse(&one);
+    let other = parse(&other);
     assert_ne!(one.cluster.id, other.cluster.id);
     assert_eq!((one.limits.clone(), one.tls.clone()), Default::default());
     assert_eq!(one.members()[2].peer, "127.0.0.1:7103");

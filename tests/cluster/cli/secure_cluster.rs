@@ -79,7 +79,8 @@ fn with_password(data: &Path) -> Connector {
 #[test]
 fn a_cluster_becomes_secure_with_its_data_and_stays_secure_until_it_is_cleaned() {
     let directory = tempfile::Builder::new().prefix("my checkout").tempdir().expect("a directory");
-    let (root, plain) = (directory.path(), Connector::default());
+    let root = directory.path();
+    let plain = Connector::default();
     let data = root.join("data/1");
     assert_eq!(Running::start(root, &[]).call(&plain, "SET color blue"), "+OK");
 

@@ -65,7 +65,8 @@ fn take_turn(shared: &Shared, holder: usize, lease: &mut u64, link: &mut Connect
 }
 
 fn run_holder(shared: &Shared, holder: usize, addresses: &[String]) {
-    let (mut lease, runs) = (0, || !shared.must_stop.load(SeqCst));
+    let mut lease = 0;
+    let runs = || !shared.must_stop.load(SeqCst);
     for address in addresses.iter().cycle().skip(holder).take_while(|_| runs()) {
         if let Ok(mut link) = Connection::try_open(address, Protocol::Line, Duration::from_secs(1))
         {

@@ -41,7 +41,8 @@ fn an_outage_longer_than_the_ttl_keeps_the_registry() {
 fn repeated_elections_do_not_keep_a_dead_lease_alive() {
     const TTL: Duration = Duration::from_secs(3);
     let cluster = &Cluster::start(3);
-    let (start, mut transfers) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut transfers = 0;
     register(cluster, "dead", TTL);
     wait_until("the lease ends", || {
         // Each term is far shorter than the TTL.
@@ -129,8 +130,10 @@ fn a_holder_repeats_its_lock_at_maxmemory() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_source_that_only_renews_a_lease_counts_as_unchanged_in_an_import() {
-    let (source, target) = (&Cluster::start(1), &Cluster::start(1));
-    let (lease, mut client) = (grant(source, 1, HOUR_MS), Connection::open(&source.address(1)));
+    let source = &Cluster::start(1);
+    let target = &Cluster::start(1);
+    let lease = grant(source, 1, HOUR_MS);
+    let mut client = Connection::open(&source.address(1));
     let before = client.info("raft_last_change_index");
     let pairs: String = (0..2000).map(|number| format!(" {number} v")).collect();
     assert_eq!(client.call(&format!("MSET{pairs}")), "+OK");
@@ -149,7 +152,8 @@ fn a_source_that_only_renews_a_lease_counts_as_unchanged_in_an_import() {
 #[ignore = "slow: computes password hashes for half a minute"]
 fn a_lease_outlasts_a_queue_of_logins_but_not_a_flood_of_guesses() {
     let cluster = &Cluster::start(3);
-    let (start, mut users) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut users = 0;
     while start.elapsed() < Duration::from_secs(12) {
         assert_eq!(
             cluster.client(1).retry(&format!("ACL SETUSER u{users} on >p{users} +@all")),

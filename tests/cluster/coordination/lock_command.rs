@@ -89,7 +89,8 @@ fn the_command_gets_the_token_and_leaves_neither_a_process_nor_a_lease() {
     cluster.start_all();
     let script = "trap '' TERM; sleep 60 & echo $RAFT_LOCK_NAME $RAFT_LOCK_TOKEN; read n; exit $n";
     let mut wrapper = Wrapper::start(cluster, "--value me --linger 1", script);
-    let (line, mut client) = (wrapper.line(), cluster.client(1));
+    let line = wrapper.line();
+    let mut client = cluster.client(1);
     assert_eq!(client.retry("GETV job"), line.replace("job ", "*2\n+me\n:"));
     writeln!(wrapper.child.stdin.as_mut().expect("a pipe"), "42").expect("write to the command");
     assert_eq!(wrapper.exit_code(), Some(42));
@@ -155,7 +156,8 @@ fn the_command_is_stopped_when_its_lock_is_taken_away() {
 #[cfg(target_os = "linux")]
 fn exit_code_after(disturb: impl FnOnce(&Cluster, usize, &Wrapper)) -> Option<i32> {
     let cluster = &Cluster::start_with_stable_leader(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let options = format!("--ttl 5 --config cluster.toml --server {}", cluster.address(follower));
     let script = "trap '' TERM USR1; sleep 60 & trap 'echo usr1' USR1; echo $!; wait; wait";
     let wrapper = Wrapper::start(cluster, &options, script);
@@ -245,7 +247,8 @@ fn start_proxy(mut backend: String) -> (SocketAddr, Sender<String>) {
 #[test]
 fn a_user_who_is_no_administrator_tries_other_members_only_without_a_proxy() {
     let cluster = &Cluster::start_with_stable_leader(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let mut client = cluster.client(leader);
     assert_eq!(client.retry("ACL SETUSER cron on >pw +lease +lock +getv +status ~*"), "+OK");
     let proxy = start_proxy(cluster.address(follower)).0.to_string();
@@ -274,14 +277,16 @@ fn a_user_who_is_no_administrator_tries_other_members_only_without_a_proxy() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_holder_outlasts_a_frozen_server_behind_one_address() {
     let cluster = &Cluster::start_with_stable_leader(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let (address, reroute) = start_proxy(cluster.address(follower));
     let options = format!("--ttl 6 --config cluster.toml --server {address}");
     let mut holder = Wrapper::start(cluster, &options, "echo; cat");
     holder.line();
     reroute.send(cluster.address(leader)).expect("the balancer runs");
     cluster.pause(follower);
-    let (unrenewed, mut client) = (super::grant(cluster, leader, 6000), cluster.client(leader));
+    let unrenewed = super::grant(cluster, leader, 6000);
+    let mut client = cluster.client(leader);
     wait_until("a TTL has passed", || client.retry(&format!("LEASE TTL {unrenewed}")) == ":-2");
     drop(holder.child.stdin.take());
     assert_eq!(holder.exit_code(), Some(0));

@@ -7,7 +7,8 @@ use crate::support::{Cluster, Connection, run};
 
 /// Returns once the lease has a place in the queue of `job`.
 fn enqueue(cluster: &Cluster, id: usize, lease: i64) -> Connection {
-    let (mut waiter, before) = (connect(cluster, id), blocked_clients(cluster, id));
+    let mut waiter = connect(cluster, id);
+    let before = blocked_clients(cluster, id);
     waiter.send(&format!("LOCK job {lease} LEASE {lease} WAIT 0\n"));
     wait_until("the waiter has a place", || blocked_clients(cluster, id) > before);
     waiter
@@ -17,7 +18,8 @@ fn enqueue(cluster: &Cluster, id: usize, lease: i64) -> Connection {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn waiters_are_served_in_order_and_keep_their_places_when_their_server_dies() {
     let cluster = &Cluster::start_with_stable_leader(3);
-    let (leader, dying) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let dying = cluster.follower();
     let other = 6 - leader - dying;
     let (_, mut token) = hold(cluster, leader);
     let mut waiters = [other, dying, leader, dying, other].map(|id| {
@@ -41,8 +43,10 @@ fn waiters_are_served_in_order_and_keep_their_places_when_their_server_dies() {
 #[test]
 fn a_waiter_leaves_the_queue_at_its_timeout_and_when_its_lease_ends() {
     let cluster = &Cluster::start(1);
-    let (mut client, (_, token)) = (connect(cluster, 1), hold(cluster, 1));
-    let (lease, start) = (grant(cluster, 1, HOUR_MS), Instant::now());
+    let mut client = connect(cluster, 1);
+    let (_, token) = hold(cluster, 1);
+    let lease = grant(cluster, 1, HOUR_MS);
+    let start = Instant::now();
     assert_eq!(client.call(&format!("LOCK job b LEASE {lease} WAIT 200")), "_");
     assert!(start.elapsed() >= Duration::from_millis(200));
     let reply = client.call(&format!("LOCK job c LEASE {} WAIT 0", grant(cluster, 1, 200)));
@@ -58,7 +62,8 @@ fn tokens_rise_across_a_restore() {
     let mut waiter = enqueue(cluster, 1, grant(cluster, 1, HOUR_MS));
     run(cluster, "backup --to backup", 0);
     assert_eq!(cluster.client(1).retry(&format!("UNLOCK job {token}")), ":1");
-    let (lost_token, lost_lease) = (waiter.read_integer(), grant(cluster, 1, HOUR_MS));
+    let lost_token = waiter.read_integer();
+    let lost_lease = grant(cluster, 1, HOUR_MS);
     cluster.kill(1);
     run(cluster, "restore backup --replace --id 1 --data data-1", 0);
     cluster.serve(1);
@@ -75,7 +80,8 @@ fn tokens_rise_across_a_restore() {
 #[test]
 fn the_monitor_and_the_log_search_know_the_commands_that_clients_send() {
     let cluster = &Cluster::start(1);
-    let (mut client, mut monitor) = (connect(cluster, 1), connect(cluster, 1));
+    let mut client = connect(cluster, 1);
+    let mut monitor = connect(cluster, 1);
     let lease = client.integer(&format!("ONCE c 1 LEASE GRANT {HOUR_MS}"));
     assert_eq!(client.integer(&format!("ONCE c 1 LEASE GRANT {HOUR_MS}")), lease);
     assert_eq!(monitor.call("MONITOR"), "+OK");
@@ -101,8 +107,8 @@ fn a_waiter_loses_its_place_with_the_right_to_the_lock() {
     hold(cluster, 1);
     let [mut no_key, mut no_command, _deleted, mut kept] = ["a", "b", "c", "d"].map(|name| {
         assert_eq!(admin(&format!("ACL SETUSER {name} on nopass ~job +lease +lock")), "+OK");
-        let (mut waiter, before) =
-            (cluster.connect_as(1, name, "any"), blocked_clients(cluster, 1));
+        let mut waiter = cluster.connect_as(1, name, "any");
+        let before = blocked_clients(cluster, 1);
         let lease = waiter.integer(&format!("LEASE GRANT {HOUR_MS}"));
         waiter.send(&format!("LOCK job {name} LEASE {lease} WAIT 0\n"));
         wait_until("the waiter has a place", || blocked_clients(cluster, 1) > before);

@@ -96,13 +96,15 @@ fn explain_shows_the_path_with_the_times_of_earlier_requests() {
     // A busy machine may cause elections, so each attempt finds the leader anew.
     wait_for("a diagram in which one follower's disk is slow", LEADER_TIMEOUT, || {
         let leader = cluster.leader();
-        let (slow, fast) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+        let slow = leader % 3 + 1;
+        let fast = (leader + 1) % 3 + 1;
         cluster.api(slow).command("FAULT DISK 60");
         for id in [leader, fast] {
             cluster.api(id).command("FAULT DISK 0");
         }
         cluster.api(slow).command("SET b 1");
-        let (write, read) = (explain(slow, "SET a 1"), explain(leader, "GET a"));
+        let write = explain(slow, "SET a 1");
+        let read = explain(leader, "GET a");
         let is_slow = |label| time_us(&write, label, slow) >= Some(60_000);
         let is_expected = labels(&write)
             == "SET, forward, append, AppendEntries, fsync, stored, commit, commit index, apply, \

@@ -166,7 +166,8 @@ fn a_server_without_teaching_takes_no_fault_from_a_client_or_a_peer() {
 #[ignore = "slow: watches a cluster in slow motion for half a minute"]
 fn a_leader_stays_through_slow_motion_at_any_factor() {
     let cluster = teaching(Cluster::prepare(3));
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let term = || cluster.status(leader).expect("a running server").term;
     let before = term();
     for factor in [2, 100, 1, 20, 5, 100, 2, 1] {

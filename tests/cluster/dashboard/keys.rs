@@ -56,7 +56,8 @@ fn until_shown(api: &Api, expected: &[Option<&[&str]>]) -> Value {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn each_server_shows_its_own_first_keys_within_the_limits() {
     let cluster = start(Cluster::prepare_open(3));
-    let (api, long) = (cluster.api(1), "x".repeat(64));
+    let api = cluster.api(1);
+    let long = "x".repeat(64);
     let set_long = format!("SET {long}y {}", "x".repeat(60_000));
     run(&cluster, 2, &["SET b <größe>", "RPUSH a 1 2", r#"SET "c\xff" "\xfe""#, &set_long]);
     let checksum = crc32fast::hash(format!("{long}y").as_bytes());
@@ -92,7 +93,8 @@ fn a_user_sees_only_what_scan_and_get_would_show_it() {
     run(&cluster, 1, &["SET secret 1", "SET shop:1 2", &long, user]);
     let checksum = crc32fast::hash(&[b'z'; 65]);
     let cut = format!("{}…(65 bytes) #{checksum:08x}=3", "z".repeat(64));
-    let (all, own) = (["secret=1", "shop:1=2", &cut], ["shop:1=2"]);
+    let all = ["secret=1", "shop:1=2", &cut];
+    let own = ["shop:1=2"];
     let shop = cluster.api(1).with_access(cluster.access(1).as_user("shop", "any"));
     let cases: [(&str, Option<&[&str]>); 7] = [
         ("allkeys +get +scan", Some(&all)),
@@ -117,7 +119,8 @@ fn a_user_sees_only_what_scan_and_get_would_show_it() {
     let others = Vec::from_iter((0..600).map(|number| format!("other{number} 1"))).join(" ");
     run(&cluster, 1, &[&format!("MSET {others} shop:2 4"), "ACL SETUSER shop resetkeys ~shop:*"]);
     until_shown(&shop, &[Some(&["shop:1=2", "shop:2=4"][..]); 2]);
-    let (admin, none) = (cluster.api(1), Vec::<&str>::new());
+    let admin = cluster.api(1);
+    let none = Vec::<&str>::new();
     let viewers = [
         (&shop, "se", none),
         (&admin, "se", vec!["secret=1"]),

@@ -35,7 +35,9 @@ fn only_the_clusters_own_hosts_and_origins_are_served() {
     cluster.enable_http();
     cluster.set("dashboard", "hosts = [\"Proxy.test\"]");
     cluster.start_all();
-    let (api, own, peer) = (cluster.api(1), cluster.http_address(1), cluster.http_address(2));
+    let api = cluster.api(1);
+    let own = cluster.http_address(1);
+    let peer = cluster.http_address(2);
 
     let page = api.send("GET /?x=1", "");
     let sources = format!("localhost:{} {peer}", port(&peer));
@@ -133,7 +135,8 @@ fn a_secure_server_demands_what_its_client_port_does() {
     cluster.enable_http();
     cluster.enable_tls("client_certificates = true");
     cluster.enable_password("");
-    let (admin, access) = (serve(&cluster), cluster.access(1));
+    let admin = serve(&cluster);
+    let access = cluster.access(1);
     cluster.wait_for_first_password();
     assert_eq!(admin.text("SET secret 1"), "OK");
     assert_eq!(admin.get("/api/session")["user"], "default");

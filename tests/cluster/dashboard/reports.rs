@@ -134,7 +134,8 @@ fn one_server_reports_on_all_through_writes_and_failures() {
 }
 
 fn writes_are_shown_and_sampled(cluster: &Cluster, viewer: &mut Viewer) {
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     viewer.until_condition(leader, "up");
     let large = format!("SET large {}", "x".repeat(60_000));
     assert_eq!(cluster.client(follower).retry(&large), "+OK");

@@ -69,7 +69,8 @@ fn each_server_of_a_compose_file_gets_the_whole_entry_point() {
 #[ignore = "tools: needs python3-yaml"]
 fn the_network_policy_opens_the_peer_port_only_to_the_servers() {
     let directory = tempfile::tempdir().expect("a temporary directory");
-    let (file, binary) = (directory.path().join("raft.yml"), env!("CARGO_BIN_EXE_raft-server"));
+    let file = directory.path().join("raft.yml");
+    let binary = env!("CARGO_BIN_EXE_raft-server");
     let output = Command::new(binary).args(["generate", "kubernetes", "--name=db"]).output();
     fs::write(&file, output.expect("start the binary").stdout).expect("a file");
     let [.., set, policy]: [Value; 6] = serde_json::from_str(&to_json(&file)).expect("six objects");

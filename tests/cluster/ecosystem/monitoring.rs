@@ -57,7 +57,8 @@ fn with_addresses(mut text: String, address: impl Fn(usize) -> [String; 2]) -> S
 #[test]
 #[ignore = "tools: needs promtool"]
 fn every_alert_fires_when_it_should_and_only_then() {
-    let (rules, tests) = (read("src/cli/generate/alerts.yml"), read("tests/data/alerts/rules.yml"));
+    let rules = read("src/cli/generate/alerts.yml");
+    let tests = read("tests/data/alerts/rules.yml");
     for alert in rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
         assert!(tests.contains(&format!("alertname=\"{alert}\"")), "{alert} has no test");
     }
@@ -180,7 +181,8 @@ fn haproxy_routes_around_a_killed_and_a_frozen_server() {
     let earlier_clients = wait_for_servers(&except(killed));
     cluster.serve(killed);
 
-    let (clients, frozen) = (wait_for_servers(&[1, 2, 3]), cluster.leader());
+    let clients = wait_for_servers(&[1, 2, 3]);
+    let frozen = cluster.leader();
     let server_of =
         |host| wait_for("a write", LEADER_TIMEOUT, || connect_from(host, &proxy)).server;
     // Any new connection would keep a host's entry from expiring, so this cannot poll.

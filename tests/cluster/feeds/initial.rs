@@ -119,7 +119,8 @@ fn a_slow_client_gets_the_keys_of_one_moment_before_any_index_to_resume_from() {
     for driver in [Driver::Blocking, Driver::Polling] {
         let cluster = Cluster::start(1);
         let _idle = driver.select(&cluster);
-        let (mut writer, value) = (Connection::open(&cluster.address(1)), "x".repeat(50_000));
+        let mut writer = Connection::open(&cluster.address(1));
+        let value = "x".repeat(50_000);
         fill(&mut writer, 1000, &value);
         fill(&mut writer, 600, "short");
         let mut watcher = watch(&cluster, 1, "FEED k INITIAL PROGRESS 100");

@@ -308,7 +308,8 @@ fn ten_thousand_watchers_cost_no_threads_little_memory_and_nothing_per_write() {
         (0..3000).for_each(|_| assert_eq!(writer.call("SET written 1"), "+OK"));
         cluster.processor_time(1) - before
     };
-    let (alone, memory_kib) = (time_of_writes(), cluster.peak_memory_kib(1));
+    let alone = time_of_writes();
+    let memory_kib = cluster.peak_memory_kib(1);
 
     // The prefixes have hundreds of lengths.
     let key = |number: usize| format!("w{number}:{}", "x".repeat(number % 500));

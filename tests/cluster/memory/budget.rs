@@ -45,7 +45,8 @@ impl Server {
             false => cluster.serve_after(1, "export MIMALLOC_ARENA_PURGE_MULT=0"),
         }
         cluster.wait_until_settled();
-        let (client, baseline_kib) = (open(&cluster), cluster.peak_memory_kib(1));
+        let client = open(&cluster);
+        let baseline_kib = cluster.peak_memory_kib(1);
         Server { cluster, client, baseline_kib }
     }
 
@@ -244,7 +245,8 @@ fn idle_connections_keep_nothing_of_a_large_request() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn clients_that_together_send_more_than_the_budget_all_succeed() {
-    let (request, transaction) = (large_request(), large_transaction() + &resp("DISCARD"));
+    let request = large_request();
+    let transaction = large_transaction() + &resp("DISCARD");
     let mut server = Server::start();
     server.serves(32, |mut client| {
         client.send(&request);

@@ -35,7 +35,8 @@ fn run(cluster: &Cluster, line: &str, [input, output]: [&str; 2], code: i32) {
     while executable() == std::env::current_exe().ok() {
         thread::yield_now();
     }
-    let (path, mut peak_kib) = (format!("/proc/{}/status", child.id()), 0);
+    let path = format!("/proc/{}/status", child.id());
+    let mut peak_kib = 0;
     while child.try_wait().expect("its status").is_none() {
         let status = fs::read_to_string(&path).unwrap_or_default();
         let mut words = status.split_whitespace().skip_while(|word| *word != "RssAnon:");
@@ -49,7 +50,8 @@ fn run(cluster: &Cluster, line: &str, [input, output]: [&str; 2], code: i32) {
 
 fn check_all_tools(keys: usize, value_bytes: usize) {
     let (cluster, mut client) = start();
-    let (address, none) = (cluster.address(1), "/dev/null");
+    let address = cluster.address(1);
+    let none = "/dev/null";
     let value = "v".repeat(value_bytes);
     let line = |key| format!(r#"{{"database":0,"key":"{key}","type":"string","value":"{value}"}}"#);
     let lines = Vec::from_iter((0..keys).map(line));
@@ -115,7 +117,8 @@ fn a_privileged_binary_refuses_to_serve_under_a_resource_limit() {
         command.args(["-c", &script, BINARY, sample]).current_dir(directory.path());
         output_within(command, Duration::from_secs(30))
     };
-    let (limit, grant) = ("ulimit -d 400000", "setcap cap_net_bind_service=ep raft-server");
+    let limit = "ulimit -d 400000";
+    let grant = "setcap cap_net_bind_service=ep raft-server";
     for output in [check(limit), check(grant)] {
         assert!(output.status.success(), "{}", text(&output));
     }

@@ -25,7 +25,8 @@ impl Server<'_> {
             .current_dir(directory)
             .spawn()
             .expect("start the server");
-        let (mut server, start) = (Server { process, address }, Instant::now());
+        let mut server = Server { process, address };
+        let start = Instant::now();
         while server.request("GET nothing").as_deref() != Some("_") {
             assert_eq!(server.process.try_wait().expect("a status"), None, "it does not start");
             assert!(start.elapsed() < TIMEOUT, "it does not become the leader");

@@ -54,7 +54,8 @@ impl Drop for Server {
 /// Sends the request to one server after another, until one does not refuse it. Returns that
 /// server's position and its reply.
 fn ask_leader(addresses: &[String], request: &str) -> (usize, String) {
-    let (start, mut position) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut position = 0;
     loop {
         if let Ok(mut socket) = TcpStream::connect(&addresses[position]) {
             socket.set_read_timeout(Some(TIMEOUT)).expect("set a timeout");

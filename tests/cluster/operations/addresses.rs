@@ -89,7 +89,8 @@ fn a_server_that_knows_none_of_the_members_accepts_them_and_catches_up() {
     for id in [4, 5] {
         let mut join = serve_command(&cluster.path().join("all.toml"), id, &cluster.data(id));
         join.arg("--join");
-        let (client, peer) = (cluster.address(id), cluster.peer_address(id));
+        let client = cluster.address(id);
+        let peer = cluster.peer_address(id);
         let admit = format!("RAFT ADMIT {id} CLIENT {client} PEER {peer}");
         repeat(&cluster, &admit, |leader| cached(&cluster, leader).contains(&peer));
         cluster.spawn(id, join);
@@ -138,7 +139,8 @@ fn a_replacement_moves_without_an_edit_and_its_predecessor_is_told_to_stop() {
         assert!(!lines.iter().any(|line| line.contains("peer")), "{lines:#?}");
     }
 
-    let (client, moved) = (cluster.address(2), cluster.peer_address(4));
+    let client = cluster.address(2);
+    let moved = cluster.peer_address(4);
     let request = format!("RAFT ADDRESS 2 CLIENT {client} PEER {moved}");
     repeat(&cluster, &request, |_| cluster.log_text(2).contains("restart it to listen there"));
     stop(&cluster, 2);

@@ -112,7 +112,8 @@ fn one_command_founds_restarts_and_replaces_a_wiped_leader_under_tls_and_a_passw
     write_and_check(&cluster, 3, &mut keys);
     assert_no_warning(&cluster.log_text(2));
 
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let identity = || read_identity(&cluster.data(follower)).expect("an identity").journal_id;
     let before = identity();
     cluster.kill(follower);
@@ -144,7 +145,8 @@ fn a_directory_that_is_not_wholly_empty_is_refused_and_left_alone() {
     assert!(!data.exists());
 
     cluster.init(1);
-    let (identity, aside) = (data.join("identity.json"), cluster.path().join("aside"));
+    let identity = data.join("identity.json");
+    let aside = cluster.path().join("aside");
     fs::rename(&identity, &aside).expect("an identity");
     for flag in ["--bootstrap", "--join"] {
         let (code, message) = refusal(flag);

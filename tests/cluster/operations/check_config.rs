@@ -89,7 +89,8 @@ fn addresses_and_directories_are_checked_on_the_servers_host() {
     assert_check(&cluster, "", 0, "# this server");
 
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let (taken, free) = (listener.local_addr().expect("it is bound"), free_ports(1)[0]);
+    let taken = listener.local_addr().expect("it is bound");
+    let free = free_ports(1)[0];
     assert_both_refuse(&cluster, &format!("--http-listen {taken}"), 6, "is in use");
     let overlap = format!("--client-listen 127.0.0.1:{free} --peer-listen 0.0.0.0:{free}");
     if cfg!(target_os = "linux") {

@@ -12,7 +12,8 @@ fn after_request(cluster: &Cluster, id: usize, request: &str) -> Connection {
 
 /// What a server calls itself in INFO, HELLO and ROLE.
 fn roles(connection: &mut Connection) -> String {
-    let (info, hello) = (connection.request("INFO replication"), connection.request("HELLO"));
+    let info = connection.request("INFO replication");
+    let hello = connection.request("HELLO");
     let in_info = info.iter().find_map(|line| line.strip_prefix("+role:")).expect("a role");
     let in_hello = hello.iter().skip_while(|it| *it != "+role").nth(1).expect("a role");
     format!("{in_info} {in_hello} {}", connection.request("ROLE")[1]).replace('+', "")
@@ -35,7 +36,8 @@ fn only_applications_are_sent_away(driver: Driver) {
     let address = cluster.address(id);
     let [mut idle, mut busy, mut elsewhere] =
         [id, id, id % 3 + 1].map(|id| after_request(cluster, id, "PING"));
-    let (mut netcat, mut silent) = (Connection::open(&address), Connection::open(&address));
+    let mut netcat = Connection::open(&address);
+    let mut silent = Connection::open(&address);
     assert_eq!(netcat.call("PING"), "+PONG");
     let mut worker = after_request(cluster, id, "RPUSH jobs a");
     let mut operator = after_request(cluster, id, &format!("FAULT ISOLATE {id}"));

@@ -103,7 +103,8 @@ fn a_name_is_served_at_each_of_its_addresses_that_is_local_and_free() {
     let at = |host: &str| cluster.address(1).replace("127.0.0.1", host);
     let _taken = TcpListener::bind(at("127.0.0.2")).expect("a loopback address");
     cluster.init(1);
-    let (library, listen) = (library.display(), at("several"));
+    let library = library.display();
+    let listen = at("several");
     cluster.serve_after(
         1,
         &format!("export LD_PRELOAD='{library}' RAFT_SERVER_CLIENT_LISTEN={listen}"),

@@ -165,7 +165,8 @@ fn only_the_probes_are_open_on_a_secure_server() {
     assert!(http_get(&cluster.http_address(1), "/metrics", &foreign).is_err());
     assert_eq!(get("/metrics", &admin.as_user("", PASSWORD)).status, 200);
 
-    let (mut client, user) = (Connection::open(&cluster.address(1)), admin.as_user("m", "a:b"));
+    let mut client = Connection::open(&cluster.address(1));
+    let user = admin.as_user("m", "a:b");
     for (rules, status) in [("on >a:b +info", 200), ("-info", 403), ("+status", 200), ("<a:b", 401)]
     {
         assert_eq!(client.call(&format!("ACL SETUSER m {rules}")), "+OK");

@@ -124,7 +124,8 @@ fn the_followers_of_a_frozen_leader_stay_ready() {
         cluster.enable_http();
         cluster.start_all();
         (1..=3).for_each(|id| drop(cluster.wait_for_probe(id, "/readyz", 200)));
-        let (leader, start) = (cluster.leader(), Instant::now());
+        let leader = cluster.leader();
+        let start = Instant::now();
         cluster.pause(leader);
         while start.elapsed() < Duration::from_secs(2) {
             for id in (1..=3).filter(|id| *id != leader) {

@@ -73,7 +73,8 @@ fn a_frozen_follower_is_silent_for_the_leader_and_for_the_other_follower() {
     cluster.enable_http();
     cluster.set("raft", "election_ms = [1500, 2000]");
     cluster.start_all();
-    let (leader, frozen) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let frozen = cluster.follower();
     let other = 6 - leader - frozen;
     let series = format!("peer_round_trip_seconds{{peer=\"{frozen}\"}}");
     cluster.wait_for_metrics(other, "a pong", |it| it.0.contains_key(&series));
@@ -146,7 +147,8 @@ fn a_certificate_from_another_host_is_a_problem_until_it_is_renewed() {
     cluster.replace_section("tls", Some("clients = \"optional\""));
     let _none_yet = std::fs::remove_dir_all(cluster.path().join("tls"));
     run(cluster, "certs", 0);
-    let (text, address) = (std::fs::read_to_string(cluster.config()), cluster.address(1));
+    let text = std::fs::read_to_string(cluster.config());
+    let address = cluster.address(1);
     let moved = text.expect("a file").replace(&address, "new-host.invalid:7001");
     std::fs::write(cluster.config(), moved).expect("a writable file");
     cluster.init(1);

@@ -61,7 +61,8 @@ fn every_server_describes_the_same_cluster(cluster: &Cluster) {
     });
     for id in 1..=3 {
         let role = if id == leader { "*3 +master" } else { "*5 +slave" };
-        let (address, own_id) = (cluster.address(id), call(cluster, id, "SENTINEL MYID"));
+        let address = cluster.address(id);
+        let own_id = call(cluster, id, "SENTINEL MYID");
         let slots = format!(":0 :16383 *4 +{}", cluster.address(leader).replace(':', " :"));
         for (request, expected) in [
             ("ROLE", role),

@@ -16,7 +16,8 @@ fn free_address() -> String {
 }
 
 fn add_to_block(cluster: &Cluster, id: usize, lines: &str) {
-    let (text, start) = (fs::read_to_string(cluster.config()), format!("\nid = {id}\n"));
+    let text = fs::read_to_string(cluster.config());
+    let start = format!("\nid = {id}\n");
     let text = text.expect("read cluster.toml").replace(&start, &format!("{start}{lines}\n"));
     fs::write(cluster.config(), text).expect("a writable directory");
 }
@@ -106,7 +107,8 @@ fn the_port_is_a_sentinel_and_nothing_else_under_the_rules_of_the_client_port() 
 fn servers_announce_their_addresses_when_they_are_added_replaced_or_restarted() {
     let cluster = &member::start(3, 3, 4);
     let [one, three] = [1, 3].map(|id| add_sentinel(cluster, id));
-    let (two, two_listen) = ("sentinel.invalid:26379".to_owned(), free_address());
+    let two = "sentinel.invalid:26379".to_owned();
+    let two_listen = free_address();
     add_to_block(cluster, 2, &format!("sentinel = {two:?}\nsentinel_listen = {two_listen:?}"));
     let restart = |id| {
         cluster.kill(id);
@@ -119,7 +121,8 @@ fn servers_announce_their_addresses_when_they_are_added_replaced_or_restarted() 
     await_others(cluster, &two_listen, &[&one, &three]);
 
     // No file has a block for this server.
-    let (four, mut serve) = (free_address(), cluster.command("serve", 4, &cluster.data(4)));
+    let four = free_address();
+    let mut serve = cluster.command("serve", 4, &cluster.data(4));
     serve.args(["--join", "--sentinel-listen", &four]);
     cluster.spawn(4, serve);
     run(cluster, &format!("member add 4 {} --wait", member::addresses(cluster, 4)), 0);

@@ -39,7 +39,8 @@ impl<T: Send + 'static> Task<T> {
     /// `step` gets the number of its results so far.
     fn start(mut step: impl FnMut(usize) -> Option<T> + Send + 'static) -> Task<T> {
         let (stop, stopped) = bounded(1);
-        let (results, running) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Mutex::new(())));
+        let results = Arc::new(Mutex::new(Vec::new()));
+        let running = Arc::new(Mutex::new(()));
         let mut task =
             Task { results: results.clone(), running: running.clone(), stop, thread: None };
         task.thread = Some(thread::spawn(move || {
@@ -204,10 +205,12 @@ impl Application {
 
     /// The jobs are numbered in the order of the queue.
     fn check_jobs(&self) {
-        let (deliveries, at_risk) = (self.worker.results.lock(), self.deliveries_at_risk.borrow());
+        let deliveries = self.worker.results.lock();
+        let at_risk = self.deliveries_at_risk.borrow();
         let mut unconfirmed = self.unconfirmed_jobs.borrow().clone();
         // The position of the last delivery that was not a return, and the interruptions since.
-        let (mut position, mut interruptions) = (0, 0);
+        let mut position = 0;
+        let mut interruptions = 0;
         for (next, delivery) in deliveries.iter().enumerate().skip(1) {
             let pair = [&deliveries[position], delivery];
             interruptions += delivery.interruptions;
@@ -220,7 +223,8 @@ impl Application {
             let last_safe = rollback.map_or(position, |range| range.start() - 1);
             assert!(delivery.job > deliveries[last_safe].job, "a job is repeated: {pair:?}");
             assert!(delivery.job <= pair[0].job + 1 + interruptions, "a job is lost: {pair:?}");
-            (position, interruptions) = (next, 0);
+            position = next;
+            interruptions = 0;
         }
     }
 }

@@ -57,7 +57,8 @@ fn make_mistake(site: &Site, search: &str) -> String {
 
 fn recover_deleted_keys(site: &Site) {
     let mut runbook = Runbook::open(RECOVER);
-    let (search, import) = (runbook.next("log dump"), runbook.next("import"));
+    let search = runbook.next("log dump");
+    let import = runbook.next("import");
     assert_eq!(site.ask(1, "SET changed before"), "OK");
     let import = import.replace("20516", &make_mistake(site, &search));
     assert_eq!(site.ask(3, "SET changed after"), "OK");

@@ -12,7 +12,8 @@ use crate::support::{text, wait_for};
 #[test]
 #[ignore = "root: creates namespaces"]
 fn the_readme_deploys_a_cluster_that_is_closed_to_the_network() {
-    let (mut hosts, mut runbook) = (Hosts::new(4, 8), Runbook::open(DEPLOY_BRIEFLY));
+    let mut hosts = Hosts::new(4, 8);
+    let mut runbook = Runbook::open(DEPLOY_BRIEFLY);
     hosts.name = "db";
     runbook.next("cargo install");
     hosts.run_all(1, runbook.until("serve --bootstrap"));

@@ -22,7 +22,8 @@ pub fn sections(page: &str) -> Vec<Section> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{page}: {error}"));
     let mut sections = vec![Section::default()];
-    let (mut language, mut is_continued) = (None, false);
+    let mut language = None;
+    let mut is_continued = false;
     for line in text.lines().map(str::trim) {
         let section = sections.last_mut().expect("a first section");
         match (language, line.strip_prefix("```")) {

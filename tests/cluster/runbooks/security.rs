@@ -64,7 +64,8 @@ fn secure_without_downtime(site: &Site) {
     site.application().set_credentials(site.credentials());
     site.assert_serves(&ALL);
 
-    let (status, all_tls) = (runbook.inline("status"), runbook.inline("all TLS"));
+    let status = runbook.inline("status");
+    let all_tls = runbook.inline("all TLS");
     wait_for(&all_tls, TIMEOUT, || site.run(1, &status).contains(&all_tls).then_some(()));
     site.run(1, "sed -i /optional/d cluster.toml");
     (2..=3).for_each(|host| site.give_files(host));

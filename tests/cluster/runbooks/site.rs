@@ -38,7 +38,8 @@ impl Site {
 
     /// Creates the files on host 1. Hosts beyond the third stay empty.
     pub fn prepare(hosts: usize, network: u32) -> Site {
-        let (hosts, mut runbook) = (Hosts::new(hosts, network), Runbook::open(DEPLOY));
+        let hosts = Hosts::new(hosts, network);
+        let mut runbook = Runbook::open(DEPLOY);
         // Each host already has the binary.
         runbook.next("cargo install");
         // Some runbooks need a cluster without backups. The README's test keeps the option.
@@ -63,7 +64,8 @@ impl Site {
 
     pub fn start_application(&self, credentials: Option<Credentials>) {
         let sentinels = ALL.map(|host| format!("{}{host}:7301", self.name));
-        let (subnet, credentials) = (self.subnet().to_owned(), credentials.into());
+        let subnet = self.subnet().to_owned();
+        let credentials = credentials.into();
         let application = Application::start(Settings { subnet, sentinels, credentials });
         assert!(self.application.set(application).is_ok(), "the application starts once");
     }

@@ -115,7 +115,8 @@ fn the_password_file_matters_only_at_first_and_a_lost_password_can_be_reset() {
     cluster.restart(1);
     cluster.wait_for_log(1, "[auth] password_file is ignored");
 
-    let (new, reset) = (cluster.path().join("new"), cluster.data(1).join("reset-password.json"));
+    let new = cluster.path().join("new");
+    let reset = cluster.data(1).join("reset-password.json");
     fs::write(&new, "a-new-password\n").expect("a writable directory");
     let mut command = cluster.command("reset-password", 1, &cluster.data(1));
     command.arg("--password-file").arg(new);
@@ -217,11 +218,15 @@ fn a_flood_of_guesses_is_throttled_and_locks_nobody_out() {
     cluster.restart(1); // so that her password has not been verified
     cluster.leader();
 
-    let (stop, guesses, start) = (AtomicBool::new(false), AtomicUsize::new(0), Instant::now());
+    let stop = AtomicBool::new(false);
+    let guesses = AtomicUsize::new(0);
+    let start = Instant::now();
     thread::scope(|scope| {
         let _stop = StopOnDrop(&stop);
         for guesser in 0..GUESSERS {
-            let (cluster, stop, guesses) = (&cluster, &stop, &guesses);
+            let cluster = &cluster;
+            let stop = &stop;
+            let guesses = &guesses;
             scope.spawn(move || {
                 for number in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
                     let user = ["default", "nobody"][guesser % 2];

@@ -27,8 +27,10 @@ fn what_openssl_writes_is_read_or_refused_with_its_cause() {
     let cluster = Cluster::prepare_open(1);
     cluster.enable_tls("");
     shell(&cluster, "cp server-1.pem c; cp server-1.key k");
-    let (usable, pass) = ("valid until", "-passout pass:secret");
-    let (x509, pkey) = ("openssl x509 -inform der", "openssl pkey -inform der");
+    let usable = "valid until";
+    let pass = "-passout pass:secret";
+    let x509 = "openssl x509 -inform der";
+    let pkey = "openssl pkey -inform der";
     let pkcs12 = "openssl pkcs12 -nodes";
     // Each case has the words of the message, and the advised command that converts the file.
     for (line, file, words, advice) in [
@@ -79,7 +81,8 @@ fn a_file_that_the_user_may_not_read_is_reported_with_its_owner() {
     set_mode(directory.path(), 0o755);
     for path in [cluster.password_file(), cluster.key_file(1), cluster.path().join("tls")] {
         set_mode(&path, 0);
-        let (mut command, owner) = (Command::new(&binary), rustix::process::geteuid());
+        let mut command = Command::new(&binary);
+        let owner = rustix::process::geteuid();
         if owner.is_root() {
             command.uid(65534).gid(65534); // no mode keeps root out
         }

@@ -16,7 +16,8 @@ fn exposed(cluster: &Cluster, options: &[&str]) -> Command {
 fn assert_refused(cluster: &Cluster) {
     for options in [&[][..], &["--check-config"]] {
         let output = output_within(exposed(cluster, options), Duration::from_secs(30));
-        let (code, text) = (output.status.code(), text(&output));
+        let code = output.status.code();
+        let text = text(&output);
         let names_both = text.contains("password_file") && text.contains("RAFT_NO_PASSWORD=yes");
         assert!(code == Some(3) && names_both, "{code:?}: {text}");
     }

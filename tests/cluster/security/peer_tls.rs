@@ -9,7 +9,8 @@ use crate::support::{Authority, Cluster, Connection, LEADER_TIMEOUT, Protocol, w
 
 /// The value of `peer_links` in STATUS; `None` if the server does not respond or has no such line.
 fn peer_links(cluster: &Cluster, id: usize) -> Option<String> {
-    let (address, protocol) = (cluster.address(id), Protocol::Line);
+    let address = cluster.address(id);
+    let protocol = Protocol::Line;
     let mut connection = Connection::try_open(&address, protocol, Duration::from_secs(2)).ok()?;
     connection.try_send("STATUS\n").ok()?;
     let lines = connection.try_reply().ok()?;
@@ -53,11 +54,13 @@ fn the_ca_is_rotated_without_a_dropped_link_or_an_election() {
     cluster.set("raft", "election_ms = [1500, 2000]");
     cluster.start_all();
     wait_until_all_links_are_encrypted(&cluster);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let term = || cluster.status(leader).expect("a running server").term;
     let first_term = term();
 
-    let (old, new) = (cluster.authority(), &Authority::new());
+    let old = cluster.authority();
+    let new = &Authority::new();
     let install_new =
         || (1..=3).for_each(|id| cluster.install(id, &new.issue(&cluster.subject(id))));
     let steps: [&dyn Fn(); 3] =

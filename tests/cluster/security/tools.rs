@@ -93,7 +93,8 @@ fn the_tools_present_a_client_certificate() {
     cluster.start_all();
     let options = format!("--cacert tls/ca.pem RAFT_PASSWORD={PASSWORD}");
     assert_all_fail(&cluster, &options, DENIED, "requires a certificate");
-    let (certificate, key) = (cluster.path().join("app.pem"), cluster.path().join("app.key"));
+    let certificate = cluster.path().join("app.pem");
+    let key = cluster.path().join("app.key");
     let options = format!("{options} --cert app.pem --key app.key");
     cluster.authority().issue(&Subject::client("app").expired()).write(&certificate, &key);
     assert_all_fail(&cluster, &options, DENIED, "expired");

@@ -78,7 +78,8 @@ fn a_volume_with_other_files_is_still_refused() {
 #[test]
 fn the_files_of_redis_are_named_with_the_command_that_imports_them() {
     let cluster = Cluster::prepare(1);
-    let (data, advice) = (cluster.data(1), "`raft-server import`");
+    let data = cluster.data(1);
+    let advice = "`raft-server import`";
     fs::create_dir_all(data.join("appendonlydir")).expect("a directory");
     for (name, flag) in [("init", None), ("serve", None), ("serve", Some("--bootstrap"))] {
         let output = finish(cluster.command(name, 1, &data).args(flag));

@@ -158,11 +158,13 @@ impl Cluster {
             text += &format!("\n[[server]]\nid = {number}\nclient = \"{client_address}\"\n");
             text += &format!("peer = \"{peer_address}\"\n");
             let log = dir.path().join(format!("{number}.log"));
-            let (child, is_paused) = (None, false);
+            let child = None;
+            let is_paused = false;
             servers.push(Server { child, is_paused, client_address, peer_address, log, namespace });
         }
         fs::write(dir.path().join("cluster.toml"), text).expect("a writable directory");
-        let (security, blocks) = (Security::default(), Mutex::default());
+        let security = Security::default();
+        let blocks = Mutex::default();
         let cluster = Cluster { dir, id, servers: Mutex::new(servers), blocks, security };
         if secure() {
             cluster.enable_tls("");
@@ -280,7 +282,8 @@ impl Cluster {
         let log = log.expect("a writable directory");
         let copy = log.try_clone().expect("clone the descriptor");
         let child = command.stdout(copy).stderr(log).spawn().expect("start the binary");
-        (server.child, server.is_paused) = (Some(child), false);
+        server.child = Some(child);
+        server.is_paused = false;
     }
 
     /// Runs a `serve` that must refuse to start, and returns its output.
@@ -385,7 +388,8 @@ impl Cluster {
 
     /// Returns `None` if the server does not respond.
     pub fn status(&self, id: usize) -> Option<Status> {
-        let (address, timeout) = (self.address(id), Duration::from_secs(2));
+        let address = self.address(id);
+        let timeout = Duration::from_secs(2);
         let mut connection = Connection::try_open(&address, Protocol::Line, timeout).ok()?;
         connection.try_send("STATUS\n").ok()?;
         let reply = connection.try_reply().ok()?;

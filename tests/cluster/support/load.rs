@@ -69,12 +69,17 @@ impl Load {
     /// Runs the load while `nemesis` injects faults, and then until the history is long enough: a
     /// disk stall may have blocked all clients.
     pub fn run(&self, nemesis: impl FnOnce()) -> Observed {
-        let (stop, start) = (AtomicBool::new(false), Instant::now());
-        let (observed, sequence) = (Mutex::new(Observed::default()), AtomicU64::new(0));
+        let stop = AtomicBool::new(false);
+        let start = Instant::now();
+        let observed = Mutex::new(Observed::default());
+        let sequence = AtomicU64::new(0);
         let recorded = AtomicUsize::new(0);
         std::thread::scope(|scope| {
             for (number, addresses) in self.clients.iter().enumerate() {
-                let (stop, observed, sequence, recorded) = (&stop, &observed, &sequence, &recorded);
+                let stop = &stop;
+                let observed = &observed;
+                let sequence = &sequence;
+                let recorded = &recorded;
                 scope.spawn(move || {
                     let mine = self.run_client(
                         number as u64,

@@ -85,7 +85,8 @@ impl Cluster {
     /// Replaces a section of cluster.toml, or removes it.
     pub fn replace_section(&self, section: &str, settings: Option<&str>) {
         let text = fs::read_to_string(self.config()).expect("read cluster.toml");
-        let (header, mut is_inside) = (format!("[{section}]"), false);
+        let header = format!("[{section}]");
+        let mut is_inside = false;
         let others = text.split_inclusive('\n').filter(|line| {
             if line.starts_with('[') {
                 is_inside = line.trim_end() == header;

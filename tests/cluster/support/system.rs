@@ -38,8 +38,8 @@ pub fn raise_descriptor_limit() {
 
 /// The exit status and both output streams, for assertions and failure messages.
 pub fn text(output: &Output) -> String {
-    let (out, err) =
-        (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let out = String::from_utf8_lossy(&output.stdout);
+    let err = String::from_utf8_lossy(&output.stderr);
     format!("{}\n{out}{err}", output.status)
 }
 
@@ -48,7 +48,8 @@ pub fn output_within(mut command: impl BorrowMut<Command>, timeout: Duration) ->
     let command = command.borrow_mut();
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let child = command.spawn().expect("start the binary");
-    let (pid, (sender, ended)) = (Pid::from_child(&child), mpsc::channel());
+    let pid = Pid::from_child(&child);
+    let (sender, ended) = mpsc::channel();
     thread::spawn(move || sender.send(child.wait_with_output().expect("wait for the child")));
     ended.recv_timeout(timeout).unwrap_or_else(|_| {
         let _ = kill_process(pid, Signal::KILL);
@@ -60,7 +61,8 @@ pub fn output_within(mut command: impl BorrowMut<Command>, timeout: Duration) ->
 /// Compiles C source into a library for `LD_PRELOAD`, and returns its path.
 #[cfg(target_os = "linux")]
 pub fn build_library(directory: &Path, source: &str) -> std::path::PathBuf {
-    let (file, library) = (directory.join("preload.c"), directory.join("preload.so"));
+    let file = directory.join("preload.c");
+    let library = directory.join("preload.so");
     fs::write(&file, source).expect("a writable directory");
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", "-o"]).arg(&library).arg(file);

@@ -57,7 +57,8 @@ fn a_server_that_installs_a_snapshot_invalidates_everything() {
     cluster.set("storage", "segment_bytes = 4096\nsnapshot_entries = 40\nlog_tail_bytes = 0");
     cluster.limit("request_deadline_ms = 60000"); // the follower must not count as cut off
     cluster.start_all();
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let mut writer = Client::resp2(&cluster, leader);
     let mut reader = Client::tracking(&cluster, follower, "");
     reader.run(&format!("GET a; FAULT PARTITION {follower}"));

@@ -29,8 +29,8 @@ fn a_field_keeps_its_deadline_through_failures_and_every_listener_sees_it_expire
     (1..=3).for_each(check_deadlines);
 
     let follower = cluster.follower();
-    let (mut feed, mut subscriber) =
-        (Connection::open(&cluster.address(follower)), Client::resp2(&cluster, follower));
+    let mut feed = Connection::open(&cluster.address(follower));
+    let mut subscriber = Client::resp2(&cluster, follower);
     feed.integer("FEED h");
     subscriber.run("SUBSCRIBE __keyevent@0__:hexpired __keyevent@0__:del");
     subscriber.read();

@@ -188,7 +188,8 @@ fn a_revocation_hides_the_keys_of_later_entries_in_the_same_batch() {
     cluster.set("teaching", "faults = true");
     cluster.limit("request_deadline_ms = 60000"); // the follower must not count as cut off
     cluster.start_all();
-    let (mut writer, follower) = (Client::resp2(&cluster, cluster.leader()), cluster.follower());
+    let mut writer = Client::resp2(&cluster, cluster.leader());
+    let follower = cluster.follower();
     let mut other = Client::resp2(&cluster, cluster.leader());
     writer.run("ACL SETUSER app on nopass +@all ~*");
     let mut user = Client::resp2(&cluster, follower);

@@ -87,7 +87,8 @@ fn pipelines_and_unblock(cluster: &Cluster, other: &mut Connection) {
     let unblocked = "-UNBLOCKED client unblocked via CLIENT UNBLOCK";
     for (reason, expected) in [("TIMEOUT", "_"), ("ERROR", unblocked)] {
         wait_for_blocked(other, 1);
-        let (blocked_at, earlier_seconds) = (Instant::now(), seconds());
+        let blocked_at = Instant::now();
+        let earlier_seconds = seconds();
         assert!(other.request(&format!("CLIENT LIST ID {id}")).concat().contains(" flags=b "));
         assert_eq!(cluster.metrics(1).get("blocked_clients"), 1.0);
         assert_eq!(other.integer("LLEN q"), 0, "the later requests wait");
@@ -142,7 +143,8 @@ fn revocations(cluster: &Cluster, other: &mut Connection) {
 }
 
 fn memory(cluster: &Cluster) {
-    let (mut client, mut other) = (open(cluster, 1, Protocol::Resp), operator(cluster, 1));
+    let mut client = open(cluster, 1, Protocol::Resp);
+    let mut other = operator(cluster, 1);
     let pop = |keys| format!("BLPOP{} 0", " k".repeat(keys));
     assert!(client.call(&pop(10_001)).contains("at most 10000 keys"));
     client.send(&Protocol::Resp.encode(&pop(1000)));
@@ -196,7 +198,8 @@ fn a_wait_outlasts_the_deadline_and_a_snapshot_but_not_a_partition() {
     cluster.set("storage", "segment_bytes = 4096\nsnapshot_entries = 40\nlog_tail_bytes = 0");
     cluster.limit("request_deadline_ms = 1500");
     cluster.start_all();
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let [mut writer, mut observer] = [leader, follower].map(|id| operator(&cluster, id));
     let mut client = open(&cluster, follower, Protocol::Line);
     assert_eq!(client.call("BLPOP q 2"), "_");
@@ -228,7 +231,8 @@ fn a_client_that_disconnects_before_its_server_has_caught_up_pops_nothing() {
     let cluster = Cluster::prepare(3);
     cluster.set("teaching", "faults = true");
     cluster.start_all();
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let [mut writer, mut observer] = [leader, follower].map(|id| operator(&cluster, id));
     let mut client = open(&cluster, follower, Protocol::Resp);
     let id = client.integer("CLIENT ID");
@@ -271,7 +275,8 @@ fn many_waiters_need_no_threads_and_one_push_costs_one_pop() {
 fn a_waiting_client_gets_what_a_pipeline_adds_and_then_removes() {
     let cluster = Cluster::start(1);
     let mut producer = operator(&cluster, 1);
-    let (read, add) = ("XREAD BLOCK 5000 STREAMS k $", "XADD k * state done");
+    let read = "XREAD BLOCK 5000 STREAMS k $";
+    let add = "XADD k * state done";
     for (wait, first, second) in [
         (read, add, "DEL k"),
         (read, add, "XTRIM k MAXLEN 0"),

@@ -39,7 +39,8 @@ fn wait_counts_the_copies() {
 
     // A restarted server has applied nothing when its first request arrives.
     cluster.restart(3);
-    let (mut client, read) = (cluster.client(3), ["SELECT 1", "HGET h f"].map(str::to_owned));
+    let mut client = cluster.client(3);
+    let read = ["SELECT 1", "HGET h f"].map(str::to_owned);
     let answer = wait_for("the server answers", REPLY_TIMEOUT, || match client.pipeline(&read) {
         Answer::Done(reply) => Some(reply),
         _ => None,

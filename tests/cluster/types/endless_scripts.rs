@@ -48,7 +48,8 @@ fn endless_scripts_are_undone_and_cost_no_election() {
     let cluster = Cluster::prepare(3);
     cluster.limit("entry_time_ms = 1000");
     cluster.start_all();
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let [mut one, mut other] = [leader, follower].map(|id| Connection::open(&cluster.address(id)));
     wait_for("the version rises", REPLY_TIMEOUT, || {
         (one.call("EVAL \"return 1\" 0") == ":1").then_some(())

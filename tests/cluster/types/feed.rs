@@ -8,7 +8,10 @@ fn a_feed_reports_every_type_in_its_own_database() {
     let cluster = Cluster::start(1);
     let open = || Connection::open(&cluster.address(1));
     cluster.client(1).retry("SADD started yes");
-    let (mut writer, mut first, mut ninth, mut resp) = (open(), open(), open(), open());
+    let mut writer = open();
+    let mut first = open();
+    let mut ninth = open();
+    let mut resp = open();
     assert_eq!(ninth.call("SELECT 9"), "+OK");
     let from = first.integer("FEED k");
     ninth.integer("FEED k");

@@ -23,7 +23,8 @@ fn expect_events(subscriber: &mut Connection, events: &str) {
 fn notifications_are_set_once_and_delivered_by_every_server() {
     let cluster = Cluster::start(3);
     let open = |id| Connection::open(&cluster.address(id));
-    let (mut writer, follower) = (open(cluster.leader()), cluster.follower());
+    let mut writer = open(cluster.leader());
+    let follower = cluster.follower();
     wait_for("cluster version 6", LEADER_TIMEOUT, || {
         let set = "CONFIG SET notify-keyspace-events EA slowlog-max-len 7";
         (open(follower).call(set) == "+OK").then_some(())

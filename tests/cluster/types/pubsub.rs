@@ -40,7 +40,8 @@ fn await_subscribers(connection: &mut Connection, channel: &str, count: usize) {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn every_server_delivers_in_order_and_counts_all_subscribers() {
     let cluster = Cluster::start(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let mut writer = publisher(&cluster, leader);
     assert_eq!(writer.call("PUBLISH news early"), ":0");
     let mut subscribers = [1, 2, 3].map(|id| subscriber(&cluster, id, "SUBSCRIBE news"));
@@ -98,7 +99,8 @@ fn in_resp3_a_pipeline_sees_its_own_subscriptions_even_while_the_store_is_full()
 fn a_subscriber_that_would_miss_a_message_is_disconnected_even_while_it_is_blocked() {
     let cluster = Cluster::start(1);
     let _idle = Driver::Polling.select(&cluster);
-    let (mut writer, mut client) = (publisher(&cluster, 1), open(&cluster, 1));
+    let mut writer = publisher(&cluster, 1);
+    let mut client = open(&cluster, 1);
     let slow_pattern = format!("PSUBSCRIBE *{}b*", "?".repeat(4000));
     let requests = ["HELLO 3", &slow_pattern, "BLPOP q 0"];
     client.send(&requests.map(|it| Protocol::Resp.encode(it)).concat());
@@ -115,7 +117,8 @@ fn a_subscriber_that_would_miss_a_message_is_disconnected_even_while_it_is_block
 #[ignore = "slow: depends on the scheduling of threads"]
 fn a_publish_follows_an_unconfirmed_subscribe_on_another_connection() {
     let cluster = Cluster::start(1);
-    let (mut writer, mut subscriber) = (publisher(&cluster, 1), open(&cluster, 1));
+    let mut writer = publisher(&cluster, 1);
+    let mut subscriber = open(&cluster, 1);
     assert_eq!(subscriber.call("PING"), "+PONG");
     let mut overtaken = 0;
     for round in 0..300 {
@@ -153,7 +156,8 @@ fn a_server_that_is_cut_off_disconnects_its_subscribers_but_serves_sentinel_clie
     cluster.set("teaching", "faults = true");
     cluster.limit("request_deadline_ms = 1500");
     cluster.start_all();
-    let (mut writer, id) = (publisher(&cluster, cluster.leader()), cluster.follower());
+    let mut writer = publisher(&cluster, cluster.leader());
+    let id = cluster.follower();
     let mut cut_off = subscriber(&cluster, id, "SUBSCRIBE c");
     let mut sentinel = subscriber(&cluster, id, "SUBSCRIBE -sdown");
     assert!(!call(&mut open(&cluster, id), &format!("FAULT PARTITION {id}")).starts_with('-'));
@@ -177,7 +181,8 @@ fn a_paused_server_is_not_counted_and_disconnects_its_subscribers_only_if_it_ski
     let cluster = Cluster::prepare(3);
     cluster.set("storage", "snapshot_entries = 400\nlog_tail_bytes = 0");
     cluster.start_all();
-    let (leader, id) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let id = cluster.follower();
     let mut writer = publisher(&cluster, leader);
     let mut paused = subscriber(&cluster, id, "SUBSCRIBE c");
     cluster.pause(id);
@@ -225,8 +230,10 @@ fn a_program_that_subscribes_and_then_reads_gets_the_value_or_its_message() {
 #[test]
 fn a_server_that_lags_delivers_no_message_from_before_the_subscribe() {
     let cluster = Cluster::start_with_stable_leader(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
-    let (mut writer, mut listener) = (publisher(&cluster, leader), publisher(&cluster, follower));
+    let leader = cluster.leader();
+    let follower = cluster.follower();
+    let mut writer = publisher(&cluster, leader);
+    let mut listener = publisher(&cluster, follower);
     cluster.pause(follower);
     for _ in 0..200 {
         assert_eq!(writer.call("PUBLISH news old"), ":0");

@@ -129,7 +129,8 @@ fn a_request_that_arrives_before_the_reply_but_is_read_after_it_is_no_receipt() 
     for driver in [Driver::Blocking, Driver::Polling] {
         let cluster = start(1);
         let _idle = driver.select(&cluster);
-        let (mut operator, mut client) = (open(&cluster, 1), open(&cluster, 1));
+        let mut operator = open(&cluster, 1);
+        let mut client = open(&cluster, 1);
         assert_eq!(operator.integer("RPUSH q job"), 1);
         let index = client.integer("LASTINDEX") as usize;
         let [first, second, third] =
@@ -276,7 +277,8 @@ fn a_later_request_does_not_confirm_a_reply_that_has_not_arrived() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_unconfirmed_pops_of_a_dead_server_go_to_other_workers() {
     let cluster = start(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let mut worker = open(&cluster, leader);
     assert_eq!(worker.integer("RPUSH q a b c"), 3);
     assert_eq!(worker.integer("ZADD z 1.5 low 2 high"), 2);
@@ -306,7 +308,8 @@ fn a_restarted_server_returns_a_long_pipeline_of_pops_in_its_order() {
     cluster.set("redis", "redeliver_pops = true");
     cluster.set("raft", "election_ms = [2000, 3000]");
     cluster.start_all();
-    let (leader, own) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let own = cluster.follower();
     let mut operator = open(&cluster, leader);
     for first in (0..JOBS).step_by(100) {
         let jobs: String = (first..first + 100).map(|job| format!(" {job:0300}")).collect();
@@ -334,7 +337,8 @@ fn a_restarted_server_returns_a_long_pipeline_of_pops_in_its_order() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_pop_that_commits_after_its_client_got_unknown_is_undone() {
     let cluster = start(2);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let mut worker = open(&cluster, leader);
     assert_eq!(worker.integer("RPUSH q a"), 1);
     cluster.pause(follower);
@@ -351,8 +355,10 @@ fn a_pop_that_commits_after_its_client_got_unknown_is_undone() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_graceful_stop_confirms_what_its_clients_have_received() {
     let cluster = start(3);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
-    let (mut worker, mut other) = (open(&cluster, leader), open(&cluster, follower));
+    let leader = cluster.leader();
+    let follower = cluster.follower();
+    let mut worker = open(&cluster, leader);
+    let mut other = open(&cluster, follower);
     let empty = dataset(&mut other);
     assert_eq!(worker.integer("RPUSH q a"), 1);
     assert_eq!(text(&mut worker, "BRPOP q 0"), "*2 +q +a");
@@ -365,7 +371,8 @@ fn a_graceful_stop_confirms_what_its_clients_have_received() {
 #[test]
 fn a_removal_confirms_a_job_in_progress_and_the_server_can_pop_when_it_is_added_again() {
     let cluster = start(3);
-    let (mut operator, own) = (open(&cluster, cluster.leader()), cluster.follower());
+    let mut operator = open(&cluster, cluster.leader());
+    let own = cluster.follower();
     let empty = dataset(&mut operator);
     assert_eq!(operator.integer("RPUSH q job"), 1);
     let mut worker = open(&cluster, own);
@@ -385,7 +392,8 @@ fn a_removal_confirms_a_job_in_progress_and_the_server_can_pop_when_it_is_added_
 fn a_graceful_stop_repeats_no_job_of_a_netcat_worker() {
     const JOBS: usize = 5000;
     let cluster = &Cluster::start_with_stable_leader(3);
-    let (mut producer, own) = (open(cluster, cluster.leader()), cluster.follower());
+    let mut producer = open(cluster, cluster.leader());
+    let own = cluster.follower();
     producer.integer(&format!("RPUSH jobs{}", " job".repeat(JOBS)));
     let received = AtomicUsize::new(0);
     let take_job = || {
@@ -408,6 +416,7 @@ fn a_graceful_stop_repeats_no_job_of_a_netcat_worker() {
         cluster.serve(own);
         cluster.wait_until_settled();
     }
-    let (received, left) = (received.into_inner(), producer.integer("LLEN jobs") as usize);
+    let received = received.into_inner();
+    let left = producer.integer("LLEN jobs") as usize;
     assert!(received + left <= JOBS, "{received} jobs were received, and {left} are left");
 }

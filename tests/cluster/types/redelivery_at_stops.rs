@@ -58,7 +58,8 @@ fn a_worker_can_record_its_last_job_over_another_connection() {
     for stopping in [cluster.follower(), cluster.leader()] {
         thread::scope(|scope| {
             for _ in 0..8 {
-                let (popping, recording) = (connect(cluster, stopping), connect(cluster, stopping));
+                let popping = connect(cluster, stopping);
+                let recording = connect(cluster, stopping);
                 scope.spawn(move || work(popping, recording));
             }
             wait_for_more(received);

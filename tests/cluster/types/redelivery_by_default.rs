@@ -68,7 +68,8 @@ fn a_reset_or_a_short_silence_confirms_a_pop() {
 #[test]
 fn a_failure_returns_what_has_not_arrived_unless_it_was_deleted_since() {
     let cluster = Cluster::start(3);
-    let (mut operator, failing) = (open(&cluster, cluster.leader()), cluster.follower());
+    let mut operator = open(&cluster, cluster.leader());
+    let failing = cluster.follower();
     for push in ["RPUSH q a", "ZADD z 1 a 2 b", "RPUSH purged a"] {
         assert!(operator.integer(push) > 0);
     }
@@ -105,7 +106,8 @@ fn a_slow_reader_keeps_its_element() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_server_that_stands_still_for_some_seconds_keeps_its_pops() {
     let cluster = Cluster::start(3);
-    let (leader, stalling) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let stalling = cluster.follower();
     let mut operator = open(&cluster, leader);
     assert_eq!(operator.integer("RPUSH q job"), 1);
     let mut worker = stalled_worker(&cluster, stalling, "BLPOP q 0\n");
@@ -122,7 +124,8 @@ fn the_pops_of_a_frozen_server_return_in_order_and_it_does_not_deliver_them_when
     let cluster = Cluster::prepare(3);
     cluster.set("raft", "election_ms = [3000, 4000]");
     cluster.start_all();
-    let (leader, frozen) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let frozen = cluster.follower();
     let mut operator = open(&cluster, leader);
     assert_eq!(operator.integer("RPUSH q a b c"), 3);
     let _first_worker = stalled_worker(&cluster, frozen, "BLPOP q 0\n");
@@ -150,7 +153,8 @@ fn the_pops_of_a_frozen_server_return_in_order_and_it_does_not_deliver_them_when
 fn a_slow_reader_gets_its_element_once_despite_a_reset_or_a_graceful_stop() {
     for stops in [false, true] {
         let cluster = Cluster::start(3);
-        let (mut operator, own) = (open(&cluster, cluster.leader()), cluster.follower());
+        let mut operator = open(&cluster, cluster.leader());
+        let own = cluster.follower();
         assert_eq!(operator.integer("RPUSH q job"), 1);
         let mut worker = stalled_worker(&cluster, own, "BLPOP q 0\n");
         thread::sleep(Duration::from_millis(500)); // a stall is defined by its length
@@ -168,7 +172,8 @@ fn a_slow_reader_gets_its_element_once_despite_a_reset_or_a_graceful_stop() {
 fn removing_a_running_server_neither_repeats_nor_loses_a_job() {
     const JOBS: usize = 20_000;
     let cluster = start_with_metrics(3);
-    let (leader, removed) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let removed = cluster.follower();
     let mut operator = open(&cluster, leader);
     assert_eq!(operator.integer(&format!("RPUSH q{}", " job".repeat(JOBS))), JOBS as i64);
     let work = |mut worker: Connection| {

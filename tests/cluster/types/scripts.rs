@@ -20,7 +20,8 @@ fn a_script_runs_at_any_server_with_the_rights_of_its_user() {
     let cluster = Cluster::prepare(3);
     cluster.limit("store_bytes = 1000000");
     cluster.start_all();
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let [mut one, mut other] = [leader, follower].map(|id| Connection::open(&cluster.address(id)));
     wait_for("the version rises", REPLY_TIMEOUT, || {
         (one.call("EVAL \"return 1\" 0") == ":1").then_some(())

@@ -29,7 +29,8 @@ fn run(arguments: &[&str], file: &Path) -> String {
 
 #[test]
 fn a_backup_of_every_type_is_dumped_verified_and_restored() {
-    let (cluster, restored) = (Cluster::start(1), Cluster::prepare(1));
+    let cluster = Cluster::start(1);
+    let restored = Cluster::prepare(1);
     let mut client = connect(&cluster);
     let members: String = (0..2000).map(|number| format!(" member:{number}")).collect();
     for command in [
@@ -84,11 +85,14 @@ fn a_backup_of_every_type_is_dumped_verified_and_restored() {
 /// The longest that a client waits for this write, which it repeats while `action` runs. Each
 /// time, `#` stands for another negative number.
 fn longest_wait(cluster: &Cluster, write: &str, action: impl FnOnce()) -> Duration {
-    let (mut client, stop) = (connect(cluster), AtomicBool::new(false));
+    let mut client = connect(cluster);
+    let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let writer = scope.spawn(|| {
             // Continues for a while afterwards, because memory may be freed after the reply.
-            let (mut longest, mut number, mut writes_left) = (Duration::ZERO, 0, 100);
+            let mut longest = Duration::ZERO;
+            let mut number = 0;
+            let mut writes_left = 100;
             while writes_left > 0 {
                 number -= 1;
                 let start = Instant::now();

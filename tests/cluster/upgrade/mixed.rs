@@ -109,7 +109,8 @@ impl MixedCluster {
             self.make_leader(leader);
             self.assert_running(&[id]);
             self.cluster.kill(id);
-            let (installed, sent) = (installs(), sends());
+            let installed = installs();
+            let sent = sends();
             self.wait_for_compaction(leader);
             self.serve(id, build);
             self.wait_until_ready();

@@ -24,11 +24,12 @@ const SCRIPT: &str =
 #[ignore = "release: needs the last release"]
 fn a_loaded_cluster_is_upgraded_server_by_server() {
     let mixed = MixedCluster::start(last_release());
-    let (cluster, counter) = (&mixed.cluster, &mixed.counter);
+    let cluster = &mixed.cluster;
+    let counter = &mixed.counter;
     let addresses = mixed.member_addresses();
     assert_eq!(cluster.client(1).retry(&format!("SET lease holder EX {LEASE_S}")), "+OK");
-    let (lease_version, started) =
-        (cluster.client(1).retry("GETV lease"), std::time::Instant::now());
+    let lease_version = cluster.client(1).retry("GETV lease");
+    let started = std::time::Instant::now();
 
     let load = Load::mixed(&addresses);
     let observed = load.run(|| {

@@ -130,7 +130,8 @@ struct Filter {
 }
 
 fn cluster_with_filter() -> (Cluster, Arc<Filter>) {
-    let (mut cluster, filter) = (Cluster::start("kv"), Arc::new(Filter::default()));
+    let mut cluster = Cluster::start("kv");
+let filter = Arc::new(Filter::default());
     for from in SERVERS {
         let peers = SERVERS.map(|to| match cluster.peer_ports[to - 1] {
             port if from == to => format!("127.0.0.1:{port}"),
@@ -149,7 +150,8 @@ fn proxy(port: u16, from: usize, to: usize, filter: Arc<Filter>) -> String {
     let relay = move |mut input: TcpStream, filter: Arc<Filter>| -> std::io::Result<()> {
         let mut output = TcpStream::connect(("127.0.0.1", port))?;
         output.set_nodelay(true)?;
-        let (mut buffer, mut has_dropped) = (vec![0; 1 << 16], false);
+        let mut buffer = vec![0; 1 << 16];
+let mut has_dropped = false;
         while let length @ 1.. = input.read(&mut buffer)? {
             if filter.from.load(SeqCst) == from || filter.to.load(SeqCst) == to {
                 has_dropped = true;

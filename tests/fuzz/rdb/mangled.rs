@@ -63,7 +63,8 @@ struct Corpus {
 
 impl Corpus {
     fn load() -> Corpus {
-        let (mut files, mut payloads) = (Vec::new(), vec![Vec::new(); 256]);
+        let mut files = Vec::new();
+        let mut payloads = vec![Vec::new(); 256];
         for Fixture { file, lines, .. } in NAMES.map(Fixture::named) {
             files.push(file);
             for (_, payload) in lines.into_iter().filter(|(_, payload)| !payload.is_empty()) {
@@ -95,7 +96,8 @@ fn pick<'a, T>(rng: &mut Rng, from: &'a [T]) -> &'a T {
 /// Most changes keep the length, because a packed collection states its own.
 fn mangle(rng: &mut Rng, bytes: &mut Vec<u8>) {
     for _ in 0..*pick(rng, &[1, 1, 1, 2, 4]) {
-        let (at, fragment) = (rng.usize(..=bytes.len()), *pick(rng, FRAGMENTS));
+        let at = rng.usize(..=bytes.len());
+        let fragment = *pick(rng, FRAGMENTS);
         let end = |len: usize| (at + len).min(bytes.len());
         let (range, new) = match rng.usize(..10) {
             0 => (at..at, fragment.to_vec()),
@@ -185,7 +187,8 @@ fn mangled_files_and_payloads_neither_panic_nor_exceed_their_memory() {
     let first = number("RAFT_TEST_SEED").unwrap_or(1);
     let count = if cfg!(full_tests) { 100_000 } else { 5_000 };
     let count = if number("RAFT_TEST_WIDE") == Some(1) { 10_000_000 } else { count };
-    let (corpus, mut outcomes) = (Corpus::load(), [0; 3]);
+    let corpus = Corpus::load();
+    let mut outcomes = [0; 3];
     for seed in first..first + count {
         match catch_unwind(AssertUnwindSafe(|| execute(&corpus, seed))) {
             Ok(Ok(())) => outcomes[0] += 1,

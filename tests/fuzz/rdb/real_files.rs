@@ -42,7 +42,8 @@ fn show_stream(stream: &rdb::Stream) -> String {
             text += &format!(" consumer {} {}", show(&consumer.name), consumer.seen_ms);
         }
         for it in &group.pending {
-            let (id, consumer) = (id(it.id), show(&it.consumer));
+            let id = id(it.id);
+            let consumer = show(&it.consumer);
             text += &format!(" pending {id} {consumer} {} {}", it.delivered_ms, it.deliveries);
         }
     }

@@ -306,7 +306,8 @@ fn mangled_requests_neither_panic_nor_allocate() {
     let first = number("RAFT_TEST_SEED").unwrap_or(1);
     let count = if cfg!(full_tests) { 300_000 } else { 5_000 };
     let count = if number("RAFT_TEST_WIDE") == Some(1) { 10_000_000 } else { count };
-    let (mut input, mut encoded) = (Vec::new(), [Vec::new(), Vec::new()]);
+    let mut input = Vec::new();
+    let mut encoded = [Vec::new(), Vec::new()];
     struct PrintSeedOnPanic(u64);
     impl Drop for PrintSeedOnPanic {
         fn drop(&mut self) {

@@ -42,7 +42,8 @@ impl World {
     /// At most one leader can be elected in a given term (§5.2).
     fn check_election_safety(&mut self, changed: usize) -> Result<(), String> {
         let raft = &self.servers[changed].raft;
-        let (term, server) = (raft.current_term(), raft.id());
+        let term = raft.current_term();
+        let server = raft.id();
         if !raft.is_leader() || self.history.leaders.get(&term) == Some(&server) {
             return Ok(());
         }
@@ -60,13 +61,15 @@ impl World {
         applied: &[Entry],
     ) -> Result<(), String> {
         let raft = &self.servers[changed].raft;
-        let (term, server) = (raft.current_term(), raft.id());
+        let term = raft.current_term();
+        let server = raft.id();
         for entry in applied {
             let before = entry.id.index.previous().0 as usize;
             match self.history.committed.get(before) {
                 Some((other, _)) if other == entry => {}
                 Some((other, _)) => {
-                    let (entry, other) = (render::entry(entry), render::entry(other));
+                    let entry = render::entry(entry);
+                    let other = render::entry(other);
                     return Err(format!(
                         "State Machine Safety: {server} applied {entry} where {other} was applied"
                     ));
@@ -88,7 +91,8 @@ impl World {
                 if *committed_in <= leads
                     && raft.log().term_at(entry.id.index) != Some(entry.id.term)
                 {
-                    let (leader, entry) = (raft.id(), render::entry(entry));
+                    let leader = raft.id();
+                    let entry = render::entry(entry);
                     return Err(format!(
                         "Leader Completeness: {leader} leads {leads} without {entry}, committed in \
                          {committed_in}"
@@ -112,7 +116,8 @@ impl World {
                 log.slice_up_to(Index(1), Index(agreed), usize::MAX)
             };
             if up_to(log) != up_to(other_log) {
-                let (one, two) = (id(changed as u8), id(other as u8));
+                let one = id(changed as u8);
+                let two = id(other as u8);
                 return Err(format!(
                     "Log Matching: {one} and {two} agree on the term of entry {agreed}, but not on \
                      all up to it"

@@ -47,7 +47,8 @@ fn nothing_breaks_in_any_order_of_events() {
     let wide = env::var_os("RAFT_TEST_WIDE").is_some();
     let states_max = if cfg!(full_tests) { STATES_MAX } else { STATES_MAX / 30 };
     let states_max = if wide { STATES_MAX_WIDE } else { states_max };
-    let (mut states, mut broken) = (0, 0);
+    let mut states = 0;
+    let mut broken = 0;
     for scenario in scenarios::all() {
         let report = search(&scenario.start, &scenario.rules, states_max);
         describe(scenario.name, &report);
@@ -101,7 +102,8 @@ fn describe(name: &str, report: &Report) {
         report.states, report.transitions, report.depth
     ));
     if let Some(violation) = &report.violation {
-        let (what, depth) = (&violation.what, violation.depth);
+        let what = &violation.what;
+        let depth = violation.depth;
         print_uncaptured(&format!(
             "\n{what}\nafter {depth} steps of \"{name}\":\n{}",
             violation.trace

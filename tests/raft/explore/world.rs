@@ -289,8 +289,10 @@ impl World {
             }
             Action::Ask { to, .. } => {
                 self.budget.reads -= 1;
-                let (from, to) = (id(at as u8), id(to));
-                let (read, arrived) = (ReadId(self.budget.reads.into()), from == to);
+                let from = id(at as u8);
+                let to = id(to);
+                let read = ReadId(self.budget.reads.into());
+                let arrived = from == to;
                 if arrived {
                     server.raft.request_read(read).expect("a leader accepts the request");
                 }
@@ -460,7 +462,8 @@ impl Server {
     /// Applies committed entries at once. That only moves `last_applied`, which no rule of the
     /// protocol reads, so nothing is gained by waiting.
     fn apply(&mut self) -> (Vec<Entry>, Vec<ReadOutcome>) {
-        let (mut applied, mut reads) = (Vec::new(), Vec::new());
+        let mut applied = Vec::new();
+        let mut reads = Vec::new();
         for apply in self.raft.take_applies(usize::MAX) {
             match apply {
                 Apply::Entry(entry) => applied.push(entry),

@@ -173,7 +173,8 @@ fn a_write_takes_a_bounded_number_of_bytes() {
 #[test]
 fn a_follower_with_high_apply_lag_throttles_its_acknowledgements() {
     let mut follower = server(2).with_options(|options| {
-        (options.backlog_bytes_max, options.snapshots.log_bytes_max) = (100, 50);
+        options.backlog_bytes_max = 100;
+        options.snapshots.log_bytes_max = 50;
     });
     follower.step(LEADER, append(term(1)).entries(&[(1, 1), (2, 1), (3, 1)]).leader_commit(3));
     follower.sync();

@@ -461,7 +461,8 @@ fn disks_slower_than_the_timeout_elect_a_leader_and_keep_it() {
                 }
             }
             for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
-                let (sender, receiver) = (servers[from].id(), servers[to].id());
+                let sender = servers[from].id();
+                let receiver = servers[to].id();
                 for message in servers[from].take_messages(receiver) {
                     servers[to].step(sender, message);
                 }

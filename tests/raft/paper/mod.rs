@@ -278,7 +278,8 @@ fn a_majority_of_votes_makes_a_leader() {
 /// not match (M11).
 #[test]
 fn a_candidate_yields_to_the_leader_of_its_term() {
-    let (empty, longer_than_ours) = (append(term(1)), append(term(1)).after(7, 1));
+    let empty = append(term(1));
+    let longer_than_ours = append(term(1)).after(7, 1);
     for message in [empty, longer_than_ours] {
         let mut candidate = server(2).candidate();
         candidate.step(LEADER, message);
@@ -339,7 +340,9 @@ fn an_idle_leader_requests_an_ack_with_every_other_heartbeat() {
             leader.step(N2, reply(term(1)).matching(1)); // and N3 does not answer
         }
     }
-    let (first, both, later) = ((false, false), (true, true), (false, true));
+    let first = (false, false);
+    let both = (true, true);
+    let later = (false, true);
     assert_eq!(requested, [first, both, later, both, later]);
 
     leader.propose(command("x")).expect("a leader accepts the request");

@@ -67,7 +67,8 @@ fn the_leader_wins_ties_in_the_ranking() {
 #[test]
 fn deferred_entries_make_the_next_tick_due() {
     let mut leader = leading(server(1), |options| {
-        (options.quick_commits, options.heartbeat_ticks) = (0, 5);
+        options.quick_commits = 0;
+        options.heartbeat_ticks = 5;
     });
     leader.ticks(1);
     leader.send_all();
@@ -147,7 +148,8 @@ fn a_successor_gets_entries_at_once() {
 #[test]
 fn a_large_batch_is_sent_to_all_at_once() {
     let mut leader = leading(server(1), |options| {
-        (options.quick_commits, options.backlog_bytes_max) = (0, 1 << 20);
+        options.quick_commits = 0;
+        options.backlog_bytes_max = 1 << 20;
     });
     leader
         .propose(Command::from(vec![0; 256 * 1024].as_slice()))

@@ -73,7 +73,8 @@ impl Cluster {
             applied: BTreeMap::new(),
         };
         for id in (1..=servers).map(ServerId) {
-            let (disk, connections) = (Recovered::default(), BTreeMap::new());
+            let disk = Recovered::default();
+            let connections = BTreeMap::new();
             let node = Node { raft: None, disk, slow: false, writing: None, connections };
             cluster.nodes.insert(id, node);
         }
@@ -138,7 +139,8 @@ impl Cluster {
         let votes = self.members.contains(id);
         let membership = if votes { self.members.clone() } else { Membership::default() };
         let node = self.nodes.get_mut(&id).expect("checked by the caller");
-        let (recovered, options) = (node.disk.clone(), self.options.clone());
+        let recovered = node.disk.clone();
+        let options = self.options.clone();
         node.raft = Some(Raft::new(id, membership, options, recovered, u64::from(id.0)));
         for peer in self.servers() {
             if peer != id && self.nodes[&peer].raft.is_some() && !self.cut.contains(&(id, peer)) {

@@ -49,13 +49,15 @@ pub fn execute(cluster: &mut Cluster, line: &str) -> Result<Vec<String>, String>
         ["cluster", servers] => *cluster = Cluster::new(number(servers)?),
         ["members", ids @ ..] => cluster.begin_with(servers(ids)?),
         ["add", id, other] => {
-            let (id, other) = (server(id)?, server(other)?);
+            let id = server(id)?;
+            let other = server(other)?;
             if let Err(refused) = cluster.raft(id)?.add_server(other) {
                 cluster.note(format!("{id}  does not add {other}: {refused}"));
             }
         }
         ["remove", id, other] => {
-            let (id, other) = (server(id)?, server(other)?);
+            let id = server(id)?;
+            let other = server(other)?;
             if let Err(refused) = cluster.raft(id)?.remove_server(other) {
                 cluster.note(format!("{id}  does not remove {other}: {refused}"));
             }
@@ -156,12 +158,14 @@ fn time_out(cluster: &mut Cluster, id: ServerId) -> Result<(), String> {
 
 /// The core always holds a pre-vote. A lesson can leave it out, because it changes no term or vote.
 fn campaign(cluster: &mut Cluster, id: ServerId) -> Result<(), String> {
-    (cluster.observer.is_paused, cluster.events_only) = (true, true);
+    cluster.observer.is_paused = true;
+    cluster.events_only = true;
     time_out(cluster, id)?;
     cluster.work();
     round(cluster)?;
     cluster.take_output();
-    (cluster.observer.is_paused, cluster.events_only) = (false, false);
+    cluster.observer.is_paused = false;
+    cluster.events_only = false;
     cluster.busy_wires().into_iter().try_for_each(|wire| cluster.deliver(wire, usize::MAX))?;
     match cluster.raft(id)?.status().role {
         RoleName::Candidate => Ok(()),

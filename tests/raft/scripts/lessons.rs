@@ -48,11 +48,13 @@ fn the_lessons_are_what_the_core_does_with_their_scripts() {
     let root = Path::new(crate::ROOT);
     let scripts = root.join("tests/raft/scripts/lessons");
     assert_eq!(scripts_below(&scripts).len(), LESSONS.len(), "each script is in LESSONS");
-    let (mut files, mut index) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut index = Vec::new();
     for name in LESSONS {
         let script = fs::read_to_string(scripts.join(format!("{name}.txt"))).expect("a script");
         let (recording, section) = record(name, &script);
-        let (title, summary) = (&recording["title"], &recording["summary"]);
+        let title = &recording["title"];
+        let summary = &recording["summary"];
         index.push(json!({"name": name, "title": title, "section": section, "summary": summary}));
         files.push((name, to_lines(&recording)));
     }
@@ -60,7 +62,8 @@ fn the_lessons_are_what_the_core_does_with_their_scripts() {
 
     let mut stale = Vec::new();
     for (name, json) in files {
-        let (file, json) = (format!("src/dashboard/web/lessons/{name}.json"), json + "\n");
+        let file = format!("src/dashboard/web/lessons/{name}.json");
+        let json = json + "\n";
         if fs::read_to_string(root.join(&file)).is_ok_and(|recorded| recorded == json) {
             continue;
         }
@@ -93,7 +96,9 @@ fn record<'a>(name: &str, script: &'a str) -> (Value, &'a str) {
     let mut blocks = lines.chunk_by(|a, b| a.starts_with('#') && b.starts_with('#'));
     let summary = prose(blocks.next().expect("a summary"));
 
-    let (mut cluster, mut captions, mut shown) = (Cluster::new(3), Vec::new(), BTreeMap::new());
+    let mut cluster = Cluster::new(3);
+    let mut captions = Vec::new();
+    let mut shown = BTreeMap::new();
     for block in blocks {
         if let Some(command) = block[0].strip_prefix("> ") {
             commands::execute(&mut cluster, command).unwrap_or_else(|it| panic!("{name}: {it}"));
@@ -119,7 +124,8 @@ fn record<'a>(name: &str, script: &'a str) -> (Value, &'a str) {
     }
     assert!(captions.iter().any(|it| it.contains("\nQuestion: ")), "{name} has no question");
     let mut recording = cluster.observer.recorder.finish();
-    (recording.title, recording.summary) = (title.to_owned(), summary);
+    recording.title = title.to_owned();
+    recording.summary = summary;
     let mut recording = json!(recording);
     for (step, parts) in shown {
         recording["steps"][step]["reveals"] = json!(parts);

@@ -91,10 +91,11 @@ fn without_heartbeat_seq(line: &str) -> String {
 
 /// Shows the recorded and the actual output from the first line that differs.
 fn difference(recorded: &str, actual: &str) -> String {
-    let (recorded, actual): (Vec<_>, Vec<_>) =
-        (recorded.lines().collect(), actual.lines().collect());
+    let recorded: Vec<_> = recorded.lines().collect();
+    let actual: Vec<_> = actual.lines().collect();
     let same = recorded.iter().zip(&actual).take_while(|(a, b)| a == b).count();
-    let (mut old, mut new) = (recorded[same..].to_vec(), actual[same..].to_vec());
+    let mut old = recorded[same..].to_vec();
+    let mut new = actual[same..].to_vec();
     while old.last().is_some() && old.last() == new.last() {
         old.pop();
         new.pop();

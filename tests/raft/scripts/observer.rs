@@ -123,7 +123,8 @@ impl Observer {
     }
 
     fn cite(&mut self, mut event: Narration, tag: Option<&'static str>, section: &'static str) {
-        (event.tag, event.section) = (tag, Some(section));
+        event.tag = tag;
+        event.section = Some(section);
         self.recorder.event(event);
     }
 }

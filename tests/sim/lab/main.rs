@@ -36,7 +36,8 @@ fn in_parallel<K: Copy + Ord + Send + Sync, T: Send>(
     items: &[K],
     work: impl Fn(K) -> T + Sync,
 ) -> BTreeMap<K, T> {
-    let (next, results) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
+    let next = AtomicUsize::new(0);
+    let results = Mutex::new(BTreeMap::new());
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
@@ -86,7 +87,9 @@ fn every_mutant_is_detected() {
         assert_eq!(result, Ok(()), "seed {seed} fails without a mutant");
     }
 
-    let (mut lines, mut missed, mut changed) = (String::new(), Vec::new(), 0);
+    let mut lines = String::new();
+    let mut missed = Vec::new();
+    let mut changed = 0;
     for (rule, seed) in found {
         changed += usize::from(seed != pin(rule));
         match seed {

@@ -8,8 +8,10 @@ use serde_json::Value;
 /// This mutant is caught within a few hundred steps, so minimizing its faults takes no time.
 #[test]
 fn the_page_of_a_mutant_has_its_rule_and_the_violation_of_the_report() {
-    let (name, directory) = ("read-overtakes-write", tempfile::tempdir().expect("a directory"));
-    let (rule, page) = (Rule::named(name).expect("a mutant"), directory.path().join("page.html"));
+    let name = "read-overtakes-write";
+    let directory = tempfile::tempdir().expect("a directory");
+    let rule = Rule::named(name).expect("a mutant");
+    let page = directory.path().join("page.html");
     let mut command = Command::new(env!("CARGO_BIN_EXE_raft-server"));
     command.args(["lab", "run", name, "--steps", "200", "--html"]).arg(&page);
     let output = command.output().expect("start the program");

@@ -57,7 +57,8 @@ fn sources(directory: &Path) -> Vec<PathBuf> {
 fn variants(source: &str) -> Vec<(String, u8)> {
     let name = |text: &str| text.chars().take_while(|it| it.is_alphanumeric()).collect::<String>();
     let mut found = Vec::new();
-    let (mut lines, mut is_serialized) = (source.lines(), false);
+    let mut lines = source.lines();
+    let mut is_serialized = false;
     while let Some(line) = lines.next() {
         let is_code = !line.starts_with("//") && !line.starts_with("use ");
         let ends = line.is_empty() || line.starts_with("#[serde(from = "); // sent as another enum
@@ -77,7 +78,8 @@ fn variants(source: &str) -> Vec<(String, u8)> {
 
 #[test]
 fn every_serialized_variant_is_pinned() {
-    let (mut count, mut errors) = (0, Vec::new());
+    let mut count = 0;
+    let mut errors = Vec::new();
     for source in sources(&root().join("src")) {
         let area = AREAS.iter().find(|(area, _)| source.starts_with(root().join(area)));
         let Some((_, files)) = area else { continue };

@@ -16,7 +16,8 @@ const FILE: &str = "files.txt";
 
 /// Compares the files on `disk` with the pinned ones, and returns a disk that holds the latter.
 fn compare(disk: &MemoryDisk, extension: &str) -> MemoryDisk {
-    let (mut differences, golden) = (Differences::default(), MemoryDisk::new());
+    let mut differences = Differences::default();
+    let golden = MemoryDisk::new();
     let mut names = disk.list().expect("in-memory I/O");
     names.sort();
     for name in &names {
@@ -45,7 +46,8 @@ fn a_journal_keeps_its_bytes() {
     let open = |disk| recovery::open(disk, options, SnapshotId::NONE).expect("an intact journal");
     let (mut journal, _) = open(disk.clone());
     for index in 1..=3 {
-        let (hard_state, entries) = ((index == 1).then_some(hard_state), vec![entry(index)]);
+        let hard_state = (index == 1).then_some(hard_state);
+        let entries = vec![entry(index)];
         let write = Write { ticket: WriteTicket(0), hard_state, base: None, entries };
         journal.append_and_sync(&write).expect("in-memory I/O");
     }

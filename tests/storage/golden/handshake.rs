@@ -116,7 +116,8 @@ fn accept(history: &History, hello: &[u8]) -> (Outcome, Vec<u8>) {
 #[test]
 fn hellos_and_welcomes_keep_their_bytes() {
     let mut differences = Differences::default();
-    let (dialler, acceptor) = (History::default(), History::default());
+    let dialler = History::default();
+    let acceptor = History::default();
     let [hello, welcome] = ["hello-8", "welcome-8"].map(|label| pinned(FILE, label));
     let (dialled, sent_hello) = dial(&dialler, &welcome);
     let (accepted, sent_welcome) = accept(&acceptor, &sent_hello);

@@ -67,7 +67,8 @@ impl Differences {
     /// Returns whether this build has written the pinned bytes.
     fn compare(&mut self, what: &str, written: &[u8], pinned: &[u8]) -> bool {
         if written != pinned {
-            let (written, pinned) = (to_hex(written), to_hex(pinned));
+            let written = to_hex(written);
+            let pinned = to_hex(pinned);
             self.0.push(format!("{what}\n  pinned  {pinned}\n  written {written}"));
         }
         written == pinned

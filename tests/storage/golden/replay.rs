@@ -30,7 +30,8 @@ pub fn replay(name: &str, differences: &mut Differences) -> StateMachine {
 
 fn apply(machine: &mut StateMachine, entry: &str) -> String {
     let words: Vec<&str> = entry.splitn(3, ' ').collect();
-    let (index, time_ms) = (machine.applied_index() + 1, words[0].parse().expect("a time"));
+    let index = machine.applied_index() + 1;
+    let time_ms = words[0].parse().expect("a time");
     let command = match words[1..] {
         ["no-op"] => {
             machine.apply_leader_entry(index, time_ms, None, &mut Vec::new());
@@ -271,7 +272,8 @@ fn the_cached_refusal_of_a_large_flush_keeps_its_bytes() {
         let body = encoding::decode(&command).expect("a valid entry");
         machine.apply_body(sequence, 0, body, &mut Vec::new());
     }
-    let (items, records) = (items(&machine), records("snapshot_replies.txt"));
+    let items = items(&machine);
+    let records = records("snapshot_replies.txt");
     let all = items.concat();
     let mut differences = Differences::default();
     differences.compare("snapshot_replies.txt", &all[all.len() - records.len()..], &records);

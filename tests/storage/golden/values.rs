@@ -44,7 +44,8 @@ where
 }
 
 fn check_frame(pin: &Pin, differences: &mut Differences) {
-    let (frame, mut written) = (parse::<MessageBatch>(pin), Vec::new());
+    let frame = parse::<MessageBatch>(pin);
+    let mut written = Vec::new();
     frame.encode(&mut written);
     if differences.compare(&name(pin), &written, &pin.bytes) {
         let mut reader = FrameReader::default();

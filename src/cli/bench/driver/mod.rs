@@ -168,7 +168,8 @@ impl<'a> Driver<'a> {
 
     /// Runs until all clients are connected, or until [`PREPARE_TIMEOUT`] passes without progress.
     fn connect_all(&mut self, events: &mut Events) -> Result<(), BenchError> {
-        let (mut most, mut grew_at) = (0, self.start);
+        let mut most = 0;
+        let mut grew_at = self.start;
         while most < self.clients.len() && grew_at.elapsed() < PREPARE_TIMEOUT {
             if self.stop.load(Ordering::Relaxed) {
                 return Err(BenchError::Stopped);
@@ -176,7 +177,8 @@ impl<'a> Driver<'a> {
             self.sweep(Instant::now());
             self.handle_events(events, POLL_TIMEOUT)?;
             if self.connected_count() > most {
-                (most, grew_at) = (self.connected_count(), Instant::now());
+                most = self.connected_count();
+                grew_at = Instant::now();
             }
         }
         if most == 0 {
@@ -188,7 +190,8 @@ impl<'a> Driver<'a> {
 
     /// Starts the clock, and lets the connected clients send their first requests.
     fn begin(&mut self) {
-        (self.is_preparing, self.start) = (false, Instant::now());
+        self.is_preparing = false;
+        self.start = Instant::now();
         self.reset_stats(self.start);
         self.schedule = self.options.rate.map(|rate| Schedule::new(rate, self.start));
         for index in 0..self.clients.len() {

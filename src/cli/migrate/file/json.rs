@@ -96,7 +96,8 @@ pub fn write(record: Record, output: &mut impl Write) -> io::Result<()> {
         output.write_all(b"\n")
     }
     let Record { database, key, expires_at_ms, value } = record;
-    let (key, kind) = (Bytes(key), value.type_name().to_owned());
+    let key = Bytes(key);
+    let kind = value.type_name().to_owned();
     let head = Line { database, key, kind, expires_at_ms, value: () };
     match value {
         Value::String(string) => line(head, Bytes(string), output),
@@ -153,7 +154,9 @@ fn line<V: DeserializeOwned>(text: &[u8]) -> Result<Line<V>, String> {
 
 fn from_slice<T: DeserializeOwned>(text: &[u8]) -> Result<T, String> {
     serde_json::from_slice(text).map_err(|error| {
-        let (text, line, column) = (error.to_string(), error.line(), error.column());
+        let text = error.to_string();
+        let line = error.line();
+        let column = error.column();
         let what = text.rsplit_once(" at line ").map_or(&text[..], |(what, _)| what);
         format!("{} (its line {line}, column {column})", excerpt(what))
     })
@@ -399,12 +402,14 @@ mod tests {
 
     #[test]
     fn a_mutated_line_is_refused_or_survives_another_round() {
-        let (seed, lines) = (fastrand::u64(..), records().map(|it| written(&it)));
+        let seed = fastrand::u64(..);
+        let lines = records().map(|it| written(&it));
         println!("seed {seed}");
         let mut rng = fastrand::Rng::with_seed(seed);
         for _ in 0..20_000 {
             let [mut text, other] = [(); 2].map(|()| lines[rng.usize(..lines.len())].clone());
-            let (at, from) = (rng.usize(..text.len()), rng.usize(..other.len()));
+            let at = rng.usize(..text.len());
+            let from = rng.usize(..other.len());
             let inserted = other[from..].iter().copied().take(rng.usize(..12));
             text.splice(at..text.len().min(at + rng.usize(..12)), inserted);
             if let Ok(Item::Record(record)) = parse(&text) {

@@ -78,8 +78,9 @@ pub fn write(
             }
             _ => return Err(differs(file, "a library differs")),
         };
-        let (database, key, kind) =
-            (written.database, written.key.clone(), written.value.type_name());
+        let database = written.database;
+        let key = written.key.clone();
+        let kind = written.value.type_name();
         if let Some(what) = difference(written, read) {
             let key = key.escape_ascii();
             return Err(differs(file, &format!("database {database}: \"{key}\" differs ({what})")));

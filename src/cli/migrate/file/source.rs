@@ -76,7 +76,8 @@ impl FileSource {
             FileKind::Wrapped(advice) => return Err(file.unusable(&advice)),
             FileKind::Unknown => return Err(file.unusable(UNKNOWN_FORMAT)),
         };
-        let (mut doubts, mut libraries) = (Vec::new(), Vec::new());
+        let mut doubts = Vec::new();
+        let mut libraries = Vec::new();
         let (keys_by_database, saved_unix_s) =
             check_contents(&file, format, base.is_some(), &mut doubts, &mut libraries)?;
         if keys_by_database.is_empty() && libraries.is_empty() {
@@ -94,7 +95,8 @@ impl FileSource {
     }
 
     pub fn of_backup(backup: Spool) -> Result<FileSource, Failure> {
-        let (mut keys_by_database, mut libraries) = (BTreeMap::new(), Vec::new());
+        let mut keys_by_database = BTreeMap::new();
+        let mut libraries = Vec::new();
         for item in items(&backup)? {
             match item? {
                 Item::Record(record) => *keys_by_database.entry(record.database).or_default() += 1,
@@ -204,7 +206,8 @@ impl Source for FileSource {
     }
 
     fn scan(&mut self, scope: &Scope, visit: Visit<'_>) -> Result<Caveats, Failure> {
-        let (mut caveats, mut pending) = (Caveats::default(), Pending::default());
+        let mut caveats = Caveats::default();
+        let mut pending = Pending::default();
         self.doubts.iter().for_each(|doubt| caveats.doubt(doubt));
         let is_json = matches!(self.stored, Stored::File(_, Format::Json));
         // The database of the previous key, if that key is within the scope.
@@ -298,9 +301,13 @@ fn check_contents(
     doubts: &mut Vec<String>,
     libraries: &mut Vec<Vec<u8>>,
 ) -> Result<(BTreeMap<u64, u64>, Option<i64>), Failure> {
-    let (mut reader, mut databases) = (Reader::new(file, format)?, BTreeMap::new());
-    let (mut keys, mut is_append_only, mut far_deadlines) = (KeySet::default(), false, 0u64);
-    let (mut saved_unix_s, mut unknown_fields) = (None, BTreeSet::new());
+    let mut reader = Reader::new(file, format)?;
+    let mut databases = BTreeMap::new();
+    let mut keys = KeySet::default();
+    let mut is_append_only = false;
+    let mut far_deadlines = 0u64;
+    let mut saved_unix_s = None;
+    let mut unknown_fields = BTreeSet::new();
     while let Some(item) = reader.next_item()? {
         let (database, key) = match item {
             Item::Record(Record { database, key, expires_at_ms, .. }) => {

@@ -71,7 +71,8 @@ fn adding<'a, const WIDTH: usize>(
     name: &'static [&'static [u8]],
     elements: impl Iterator<Item = [Argument<'a>; WIDTH]>,
 ) -> Vec<Command<'a>> {
-    let (mut commands, mut last_bytes) = (Vec::<Command<'a>>::new(), 0);
+    let mut commands = Vec::<Command<'a>>::new();
+    let mut last_bytes = 0;
     for element in elements {
         last_bytes += bytes(&element);
         match commands.last_mut() {
@@ -105,7 +106,8 @@ fn of_expiring_hash(fields: &[Field]) -> Vec<Command<'_>> {
 /// XCLAIM makes an entry pending only if it exists. An entry that is pending but was deleted is
 /// therefore added as a placeholder, and removed afterwards.
 fn of_stream(stream: &Stream, features: Features) -> Vec<Command<'_>> {
-    let (first, missing) = (stream.entries.first().map(|it| it.id), deleted_but_pending(stream));
+    let first = stream.entries.first().map(|it| it.id);
+    let missing = deleted_but_pending(stream);
     // Only an entry creates the key.
     let creator = first.is_none().then_some(StreamId { ms: 0, sequence: 1 });
     let placeholders = missing.iter().copied().chain(creator);
@@ -141,7 +143,8 @@ fn of_stream(stream: &Stream, features: Features) -> Vec<Command<'_>> {
 }
 
 fn of_group(group: &Group) -> Vec<Command<'_>> {
-    let (name, now_ms) = (|| Argument::from(&group.name), unix_ms());
+    let name = || Argument::from(&group.name);
+    let now_ms = unix_ms();
     let mut commands = vec![Command::new(&[b"XGROUP", b"CREATE"], [name(), text(group.last_id)])];
     for consumer in &group.consumers {
         let arguments = [name(), (&consumer.name).into()];

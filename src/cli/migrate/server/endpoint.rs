@@ -103,7 +103,8 @@ impl<const IS_SOURCE: bool> RedisArguments<IS_SOURCE> {
             }
             (_, None) => None,
         };
-        let (server_name, remote) = (self.redis_sni.clone(), Self::REMOTE);
+        let server_name = self.redis_sni.clone();
+        let remote = Self::REMOTE;
         let connector = Connector { tls, server_name, remote, ..Connector::default() };
         let login = self.login(url.user_info)?;
         Ok(Endpoint { address: url.address, connector, login, variable: Self::VARIABLE })
@@ -221,7 +222,8 @@ impl Endpoint {
             _ => needs_password.then(|| "needs a password".to_owned()),
         };
         if let Some(problem) = problem {
-            let (option, variable) = (self.connector.remote.option("password-file"), self.variable);
+            let option = self.connector.remote.option("password-file");
+            let variable = self.variable;
             let text = format!("{} {problem}: see {option} or {variable}", link.address);
             return Err(Failure::new(DENIED, text));
         }

@@ -120,7 +120,8 @@ impl Link {
     }
 
     fn new(socket: Box<dyn Socket>, address: String) -> Link {
-        let (stream, features) = (BufReader::new(socket), Features::default());
+        let stream = BufReader::new(socket);
+        let features = Features::default();
         Link {
             stream,
             address,

@@ -139,7 +139,8 @@ pub fn keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
 /// Reads the keys in three round trips, and more for hashes, streams and large collections.
 fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
     let mut all: Vec<Found> = keys.iter().map(|_| Found::Absent).collect();
-    let (mut lengths, mut present) = (Vec::new(), Vec::new());
+    let mut lengths = Vec::new();
+    let mut present = Vec::new();
     let descriptions = keys.iter().zip(&mut all).zip(describe(link, keys)?);
     for (position, ((key, found), described)) in descriptions.enumerate() {
         match described {
@@ -162,7 +163,8 @@ fn all_keys(link: &mut Link, keys: &[Key]) -> Result<Vec<Found>, Interruption> {
         }
     }
     let lengths = measure(link, keys, &lengths)?;
-    let (mut reads, mut small) = (Pipeline::default(), Vec::new());
+    let mut reads = Pipeline::default();
+    let mut small = Vec::new();
     for ((kind, described), length) in present.into_iter().zip(&lengths) {
         match kind {
             None => described.fill_stream(link)?,
@@ -227,7 +229,8 @@ fn check_lengths(
         Found::Unreadable(_) => false,
     });
     for (before, after) in lengths.iter().zip(measure(link, keys, &lengths)?) {
-        let (key, found) = (&keys[before.position], &all[before.position]);
+        let key = &keys[before.position];
+        let found = &all[before.position];
         if before.elements == after.elements && !has_expired_fields(link, key, before, found)? {
             let why = "the server returns less of it than it holds, or it keeps changing";
             all[before.position] = Found::Unreadable(why.to_owned());
@@ -263,7 +266,8 @@ pub fn time_ms(reply: Received) -> Option<i64> {
 type Description = Result<Option<(String, Option<i64>)>, String>;
 
 fn describe(link: &mut Link, keys: &[Key]) -> Result<Vec<Description>, Interruption> {
-    let (mut origin_ms, mut command) = (0, &b"PEXPIRETIME"[..]);
+    let mut origin_ms = 0;
+    let mut command = &b"PEXPIRETIME"[..];
     if link.features.is_before_7 {
         let time = link.require(&[b"TIME"])?;
         origin_ms = time_ms(time).ok_or_else(|| link.refusal("TIME", MALFORMED))?;
@@ -287,7 +291,9 @@ fn describe(link: &mut Link, keys: &[Key]) -> Result<Vec<Description>, Interrupt
 
 /// Reads a large collection without blocking the server. Parts shrink if the elements are long.
 fn in_parts(link: &mut Link, key: &[u8], kind: &Type) -> Result<Received, Interruption> {
-    let (mut all, mut cursor, mut count) = (Vec::new(), b"0".to_vec(), PART_ELEMENTS);
+    let mut all = Vec::new();
+    let mut cursor = b"0".to_vec();
+    let mut count = PART_ELEMENTS;
     loop {
         let stop = all.len() as i64 + count - 1;
         let [count_text, start, stop] = [count, all.len() as i64, stop].map(|it| it.to_string());
@@ -326,7 +332,8 @@ fn find_member_deadlines(
     keys: &[Key],
     all: &mut [Found],
 ) -> Result<(), Interruption> {
-    let (mut pipeline, mut positions) = (Pipeline::default(), Vec::new());
+    let mut pipeline = Pipeline::default();
+    let mut positions = Vec::new();
     for (position, (key, found)) in keys.iter().zip(&*all).enumerate() {
         let Found::Key(Contents { value, .. }) = found else { continue };
         let mut push = |words: &[&[u8]]| {

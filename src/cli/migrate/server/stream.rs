@@ -57,7 +57,8 @@ fn add_counters(
 
 /// Idle times become times on this host's clock, so the clocks of the servers do not matter.
 fn read_group(link: &mut Link, key: &[u8], group: &Fields) -> Result<Group, Unread> {
-    let (name, now_ms) = (group.name(), unix_ms());
+    let name = group.name();
+    let now_ms = unix_ms();
     let consumers = items(call(link, &[b"XINFO", b"CONSUMERS", key, &name])?);
     let consumers = consumers.into_iter().map(Fields::of).map(|it| Consumer {
         name: it.name(),
@@ -86,7 +87,9 @@ fn read_pages(
     command: &[&[u8]],
     option: &[&[u8]],
 ) -> Result<BTreeMap<StreamId, Vec<Vec<u8>>>, Unread> {
-    let (mut all, mut first, mut count) = (BTreeMap::new(), StreamId::default(), PAGE_ITEMS);
+    let mut all = BTreeMap::new();
+    let mut first = StreamId::default();
+    let mut count = PAGE_ITEMS;
     loop {
         let [first_text, count_text] = [first.to_string(), count.to_string()].map(Vec::from);
         let words = [command, &[&first_text, b"+"], option, &[&count_text]].concat();
@@ -126,7 +129,8 @@ struct Fields(BTreeMap<Vec<u8>, Vec<u8>>);
 
 impl Fields {
     fn of(reply: Received) -> Fields {
-        let (mut items, mut fields) = (items(reply).into_iter(), BTreeMap::new());
+        let mut items = items(reply).into_iter();
+        let mut fields = BTreeMap::new();
         while let (Some(name), Some(value)) = (items.next(), items.next()) {
             fields.extend(strings(name).pop().zip(strings(value).pop()));
         }

@@ -194,7 +194,8 @@ impl Target {
         known: &KeySet,
     ) -> Result<(List<(u64, Key)>, Caveats), Failure> {
         self.connection.retrying(|link| {
-            let (mut keys, mut caveats) = (List::default(), Caveats::default());
+            let mut keys = List::default();
+            let mut caveats = Caveats::default();
             match list(link, scope, known, &mut keys, &mut caveats) {
                 Err(Interruption::Denied(text) | Interruption::Refused(text)) => {
                     caveats.doubt(&text)
@@ -219,7 +220,8 @@ fn list(
         return Ok(());
     }
     let info = Info::read(link)?;
-    let (sizes, mut listed) = (survey::databases(link, &info, scope, caveats)?, KeySet::default());
+    let sizes = survey::databases(link, &info, scope, caveats)?;
+    let mut listed = KeySet::default();
     for &(database, _) in &sizes {
         let mut scan = Scan::new(database);
         while let Some(page) = scan.next_page(link)? {

@@ -125,7 +125,8 @@ mod tests {
         assert_eq!(parts("rediss://ana:p%40s:s/%?@[::1]/3"), (tls, login(), Some(3)));
         let tcp = |text: &str| Address::Tcp(text.to_owned());
         assert_eq!(parts("redis://cache:7/"), (tcp("cache:7"), UserInfo::Absent, None));
-        let (zoned, word) = (tcp("[fe80::1%lo]:7"), UserInfo::Word(b"w".to_vec()));
+        let zoned = tcp("[fe80::1%lo]:7");
+        let word = UserInfo::Word(b"w".to_vec());
         assert_eq!(parts("REDIS://w@[fe80::1%25lo]:7?db=2"), (zoned, word, Some(2)));
         let unix = |path: &str| Address::Unix(path.into());
         assert_eq!(parts("unix:///run/a@b%20c"), (unix("/run/a@b c"), UserInfo::Absent, None));

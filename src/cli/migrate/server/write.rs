@@ -80,7 +80,8 @@ impl Writer {
             is_string: contents.is_some_and(|it| matches!(it.value, Value::String(_))),
             must_be_absent: self.never_overwrites && contents.is_some(),
         };
-        let (mut plans, mut refused) = (Vec::new(), Vec::new());
+        let mut plans = Vec::new();
+        let mut refused = Vec::new();
         for change in changes {
             match change.1.map(|it| &it.value) {
                 Some(Value::ExpiringHash(_)) if !link.features.has_field_deadlines => {

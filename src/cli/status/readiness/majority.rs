@@ -95,7 +95,9 @@ impl<'a> Voters<'a> {
     ) -> Result<Option<String>, String> {
         self.check_no_change()?;
         let (damaged, ready): (Vec<_>, Vec<_>) = ready.into_iter().partition(|it| it.is_damaged());
-        let (damaged, ready, count) = (ids_of(damaged), ids_of(ready), self.ids.len());
+        let damaged = ids_of(damaged);
+        let ready = ids_of(ready);
+        let count = self.ids.len();
         let missing: Vec<_> = self.ids.difference(&ready).map(|id| format!("n{id}")).collect();
         if count - missing.len() < self.needed() {
             let advice = match self.ids.intersection(&damaged).next() {

@@ -196,7 +196,8 @@ fn a_small_cluster_waits_for_the_listed_places_that_it_has_never_had() {
     let check = |size, removed: &[u32], read_replicas: &[u32]| {
         let mut leader = probes(size).remove(0);
         let details = &mut leader.status.as_mut().expect("it has answered").details;
-        (details.removed, details.read_replicas) = (removed.to_vec(), read_replicas.to_vec());
+        details.removed = removed.to_vec();
+        details.read_replicas = read_replicas.to_vec();
         Voters::of(&leader).check_none_expected(&[1, 2, 3, 4])
     };
     assert!(check(1, &[], &[]).is_err_and(|why| why.contains("server 2")));
@@ -207,7 +208,8 @@ fn a_small_cluster_waits_for_the_listed_places_that_it_has_never_had() {
 #[test]
 fn two_addresses_are_the_whole_cluster_only_if_they_are_all_voters_or_all_listed() {
     let is_whole = |size, given: usize, listed: &[u32]| {
-        let (all, listed) = (probes(size), Some(listed.iter().copied().collect()));
+        let all = probes(size);
+        let listed = Some(listed.iter().copied().collect());
         Scope::Given { listed }.is_whole_cluster(&all[..given], &Voters::of(&all[0]))
     };
     assert!(!is_whole(1, 1, &[1]) && !is_whole(3, 2, &[1, 2, 3]));

@@ -161,13 +161,16 @@ impl<'a> Entries<'a> {
     /// The entries before this index, and the others.
     #[inline]
     pub(super) fn split_at(&self, index: usize) -> (Entries<'a>, Entries<'a>) {
-        let (at, has_values) = (self.offsets(index), self.has_values);
+        let at = self.offsets(index);
+        let has_values = self.has_values;
         let (orders, orders_after) = self.orders.split_at(at.orders);
         let (lengths, lengths_after) = self.lengths.split_at(at.lengths);
         let (inline, inline_after) = self.inline.split_at(at.inline);
         let (long, long_after) = self.long.split_at(at.long);
         let before = Entries { has_values, orders, lengths, inline, long };
-        let (orders, lengths, inline) = (orders_after, lengths_after, inline_after);
+        let orders = orders_after;
+        let lengths = lengths_after;
+        let inline = inline_after;
         (before, Entries { has_values, orders, lengths, inline, long: long_after })
     }
 
@@ -221,7 +224,8 @@ impl<'a> Entries<'a> {
 
 /// The number of inline bytes and of long strings that these lengths stand for.
 fn measure(lengths: &[u8]) -> (usize, usize) {
-    let (mut sum, mut long) = (0, 0);
+    let mut sum = 0;
+    let mut long = 0;
     // Without a branch, the compiler vectorizes the loop.
     for &length in lengths {
         sum += length as u32;

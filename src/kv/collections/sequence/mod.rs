@@ -122,7 +122,8 @@ impl Packed {
     }
 
     pub fn collect(has_values: bool, sum: Sum, entries: Iter<'_>) -> Packed {
-        let (mut lengths, mut inline) = (Vec::with_capacity(256), Vec::with_capacity(1024));
+        let mut lengths = Vec::with_capacity(256);
+        let mut inline = Vec::with_capacity(1024);
         for entry in entries {
             for text in &[entry.name, entry.value][..=usize::from(has_values)] {
                 lengths.push(text.columns().0);

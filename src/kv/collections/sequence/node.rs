@@ -103,7 +103,8 @@ impl Subtree {
             child.first_order < order
                 || child.first_order == order && child.leaf_at(0).0.nth(0).name.get() <= name
         };
-        let (mut subtree, mut start) = (self, 0);
+        let mut subtree = self;
+        let mut start = 0;
         loop {
             match &*subtree.node {
                 Node::Leaf(leaf) => return (leaf.entries(), start),
@@ -214,9 +215,11 @@ impl Subtree {
 /// The child that holds a position, and the position within it. `len` is the number of entries in
 /// all children, and as a position it is the end of the last.
 fn locate(children: &[Subtree], len: usize, position: usize) -> (usize, usize) {
-    let (mut child, mut start);
+    let mut child;
+    let mut start;
     if position < len / 2 {
-        (child, start) = (0, 0);
+        child = 0;
+        start = 0;
         while start + children[child].len <= position {
             start += children[child].len;
             child += 1;

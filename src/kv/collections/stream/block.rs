@@ -90,7 +90,8 @@ impl<'a> StreamBlock<'a> {
     fn take_entry(self, shared_names: &'a [u8], rest: &mut &'a [u8]) -> Option<StreamEntry<'a>> {
         let ms = self.base.ms.checked_add(take_number(rest)?)?;
         let id = StreamId { ms, sequence: take_number(rest)? };
-        let (names, values) = (take_string(rest)?, take_string(rest)?);
+        let names = take_string(rest)?;
+        let values = take_string(rest)?;
         Some(StreamEntry { id, names: if names.is_empty() { shared_names } else { names }, values })
     }
 
@@ -128,7 +129,8 @@ impl Block {
             let entry = block.take_entry(names, &mut rest).filter(|entry| entry.is_valid());
             let id = entry.ok_or("an entry of a stream is malformed")?.id;
             ensure(id > last_id, "the entries of a stream are not in order")?;
-            (last_id, len) = (id, len + 1);
+            last_id = id;
+            len = len + 1;
         }
         let is_possible =
             len > 0 && len <= block.added && block.added as usize <= STREAM_BLOCK_ENTRIES_MAX;
@@ -172,7 +174,8 @@ impl Block {
     /// This block with only the entries whose ids `keeps` accepts, unless there are none.
     pub(super) fn retain(&self, keeps: &mut dyn FnMut(StreamId) -> bool) -> Option<Block> {
         let kept: Vec<_> = self.encoded().entries().filter(|entry| keeps(entry.id)).collect();
-        let (last_id, names) = (kept.last()?.id, self.encoded().split().0);
+        let last_id = kept.last()?.id;
+        let names = self.encoded().split().0;
         let mut bytes = Vec::with_capacity(self.bytes());
         put_string(&mut bytes, names);
         kept.iter().for_each(|entry| put_entry(&mut bytes, self.base, names, *entry));
@@ -207,7 +210,8 @@ fn take_string<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 fn take_number(rest: &mut &[u8]) -> Option<u64> {
-    let (mut number, mut shift) = (0, 0);
+    let mut number = 0;
+    let mut shift = 0;
     loop {
         let byte = *rest.split_off_first()?;
         number |= u64::from(byte & 0x7f).checked_shl(shift)?;

@@ -150,7 +150,8 @@ impl Group {
     ) {
         if let Some(consumer) = self.consumers.get_mut(name) {
             self.totals.subtract(consumer.totals());
-            (consumer.seen_ms, consumer.active_ms) = (seen_ms, active_ms);
+            consumer.seen_ms = seen_ms;
+            consumer.active_ms = active_ms;
             self.totals.add(consumer.totals());
         } else {
             let name = Bytes::from(name);

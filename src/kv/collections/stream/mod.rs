@@ -118,7 +118,8 @@ impl Stream {
 
     /// Adds an entry with at least one field. Its id must be above the last id.
     pub(in crate::kv) fn append(&mut self, id: StreamId, fields: &[[Bytes; 2]]) {
-        let (contents, mut buffer) = (Arc::make_mut(&mut self.0), Vec::new());
+        let contents = Arc::make_mut(&mut self.0);
+        let mut buffer = Vec::new();
         let entry = StreamEntry::new(id, fields, &mut buffer);
         let last = contents.blocks.get_max().and_then(|(_, it)| it.with(entry));
         let block = last.unwrap_or_else(|| Block::new(entry));
@@ -143,7 +144,8 @@ impl Stream {
     pub(in crate::kv) fn trim_blocks(&mut self, keep: Keep, removed_max: usize) {
         let len_min = self.len().saturating_sub(removed_max);
         while let Some((base, block)) = self.0.blocks.get_min() {
-            let (base, len_after) = (*base, self.len() - block.len());
+            let base = *base;
+            let len_after = self.len() - block.len();
             let is_needed = match keep {
                 Keep::Newest(len) => len_after < len,
                 Keep::From(id) => block.last_id >= id,
@@ -171,7 +173,8 @@ impl Stream {
             Keep::From(first) => self.first_id() >= first,
         };
         if let Some((base, block)) = self.0.blocks.get_min().filter(|_| !is_exact) {
-            let (base, rest) = (*base, block.retain(&mut keeps));
+            let base = *base;
+            let rest = block.retain(&mut keeps);
             Arc::make_mut(&mut self.0).set_block(base, rest);
         }
     }

@@ -16,7 +16,8 @@ pub(crate) enum Removal<'a> {
 impl Action {
     /// The keys to which it may add, and words among which are the elements, if it shows them.
     pub(crate) fn additions(&self) -> (impl Iterator<Item = &Bytes>, &[Bytes]) {
-        let (mut call, mut keys) = (None, &[][..]);
+        let mut call = None;
+        let mut keys = &[][..];
         match self {
             Action::Call(it) if matches!(it.run(), Run::Grow(_)) => call = Some(it),
             Action::Command(Command::Rename { new_key, .. } | Command::Copy { new_key, .. }) => {
@@ -43,7 +44,8 @@ impl Action {
             | Action::Script(_) => return None,
             Action::Command(_) => return Some(Removal::AllBut(0)),
         };
-        let (spec, mut arguments) = (call.spec(), Arguments::new(call.spec(), call.arguments()));
+        let spec = call.spec();
+        let mut arguments = Arguments::new(call.spec(), call.arguments());
         if spec.has(Flag::RemovesKeys) || spec.has(Flag::Pops) {
             return Some(Removal::AllBut(0));
         }
@@ -56,9 +58,11 @@ impl Action {
         } else if spec.has(Flag::TrimsList) {
             list::kept_by_trim(arguments.integer().ok()?, arguments.integer().ok()?)
         } else if spec.has(Flag::RemovesRanks) {
-            let (start, stop) = (arguments.integer().ok()?, arguments.integer().ok()?);
+            let start = arguments.integer().ok()?;
+            let stop = arguments.integer().ok()?;
             // A range that grows with the set leaves a fixed number, and any other may hit all.
-            let (len, removed) = (usize::MAX / 2, index_range(start, stop, usize::MAX / 2).len());
+            let len = usize::MAX / 2;
+            let removed = index_range(start, stop, usize::MAX / 2).len();
             if removed > len / 2 { len - removed } else { 0 }
         } else {
             return None;

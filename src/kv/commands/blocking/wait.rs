@@ -44,7 +44,8 @@ impl BlockingCall {
         }
         let (keys, demands, count, timeout_ms) = match StreamRead::of(call) {
             Some(read) => {
-                let (timeout_ms, demands) = (read.block_ms?, read.demands(&call.arguments)?);
+                let timeout_ms = read.block_ms?;
+                let demands = read.demands(&call.arguments)?;
                 let count = if read.is_group { read.count_max() } else { 0 };
                 (read.keys, demands, count, timeout_ms)
             }

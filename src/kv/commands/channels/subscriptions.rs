@@ -89,7 +89,8 @@ impl SubscriptionUpdate {
             }
             _ => {}
         }
-        let (client, number) = (unsigned(&mut arguments)?, unsigned(&mut arguments)?);
+        let client = unsigned(&mut arguments)?;
+        let number = unsigned(&mut arguments)?;
         let kind = KINDS.into_iter().find(|(_, word)| arguments.keyword(word));
         // Copied, or the table would keep the whole entry alive.
         let names = arguments.rest().iter().map(|name| Bytes::from(&name[..])).collect();
@@ -114,7 +115,8 @@ impl SubscriptionUpdate {
                 match edit {
                     SubscriptionEdit::Add(kind, names) => {
                         check_capacity(table, &names)?;
-                        (change.added, table.is_absent) = (each(kind, names), false);
+                        change.added = each(kind, names);
+                        table.is_absent = false;
                     }
                     SubscriptionEdit::Remove(kind, names) if names.is_empty() => {
                         let of_kind = table.of_client(client).filter(|it| it.kind == kind);

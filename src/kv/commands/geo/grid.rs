@@ -143,7 +143,8 @@ pub(super) fn cover(center: Point, radius_meters: f64, bounds: Bounds) -> Vec<Ra
     if is_too_fine && cell.level > 1 {
         cell = Cell::containing(center, cell.level - 1, LATITUDE_MAX);
     }
-    let (own, mut ranges) = (cell.bounds(), Vec::with_capacity(NEIGHBORHOOD.len()));
+    let own = cell.bounds();
+    let mut ranges = Vec::with_capacity(NEIGHBORHOOD.len());
     for (east, north) in NEIGHBORHOOD {
         let is_beyond_shape = north > 0 && own.north > bounds.north
             || north < 0 && own.south < bounds.south

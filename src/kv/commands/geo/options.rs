@@ -153,7 +153,8 @@ impl<'a> Options<'a> {
     }
 
     fn read_circle(&mut self, arguments: &mut Arguments<'_>) -> Result<(), Failure> {
-        let (radius, unit) = (arguments.word()?, arguments.word()?);
+        let radius = arguments.word()?;
+        let unit = arguments.word()?;
         let radius = length(radius, "radius")?;
         if radius < 0.0 {
             return Err(Failure::new("radius cannot be negative"));
@@ -164,7 +165,9 @@ impl<'a> Options<'a> {
     }
 
     fn read_box(&mut self, arguments: &mut Arguments<'_>) -> Result<(), Failure> {
-        let (width, height, unit) = (arguments.word()?, arguments.word()?, arguments.word()?);
+        let width = arguments.word()?;
+        let height = arguments.word()?;
+        let unit = arguments.word()?;
         let sides = [length(width, "width")?, length(height, "height")?];
         if sides.iter().any(|side| *side < 0.0) {
             return Err(Failure::new("height or width cannot be negative"));

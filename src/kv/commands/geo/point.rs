@@ -60,7 +60,8 @@ impl Origin {
 
     /// The great-circle distance, by the haversine formula.
     pub(super) fn meters_to(self, other: Point) -> f64 {
-        let (from, to) = (self.point.radians(), other.radians());
+        let from = self.point.radians();
+        let to = other.radians();
         let east = sin((to.0 - from.0) / 2.0);
         if east == 0.0 {
             return self.meters_to_latitude(other);

@@ -79,7 +79,8 @@ fn scan<'a>(
     let (Some(set), Some(center), Some(shape)) = (set, options.center, &options.shape) else {
         return Ok(matches);
     };
-    let (center, enough) = (Origin::new(center), options.count.filter(|_| options.takes_any));
+    let center = Origin::new(center);
+    let enough = options.count.filter(|_| options.takes_any);
     let visits = shape.visits_per_point() + budget.visits_of(Step::MeasureDistance);
     for scores in shape.scores(center) {
         budget.charge(Step::LookUp, 2)?;

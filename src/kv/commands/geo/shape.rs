@@ -30,7 +30,8 @@ impl Shape {
         let (radius, bounds) = match *self {
             Shape::Circle { radius } => (radius, bounds_around(center.point, radius, radius)),
             Shape::Box { width, height } => {
-                let (east, north) = (width / 2.0, height / 2.0);
+                let east = width / 2.0;
+                let north = height / 2.0;
                 ((east * east + north * north).sqrt(), bounds_around(center.point, east, north))
             }
             Shape::Polygon(ref vertices) => {
@@ -73,7 +74,8 @@ impl Shape {
 /// The bounds of a box that reaches this many meters to each side of its center.
 fn bounds_around(Point { longitude, latitude }: Point, east: f64, north: f64) -> Bounds {
     let north_degrees = north / EARTH_RADIUS_METERS / RADIANS_PER_DEGREE;
-    let (south, north) = (latitude - north_degrees, latitude + north_degrees);
+    let south = latitude - north_degrees;
+    let north = latitude + north_degrees;
     let poleward = if latitude < 0.0 { south } else { north };
     let east_degrees =
         east / EARTH_RADIUS_METERS / cos(poleward * RADIANS_PER_DEGREE) / RADIANS_PER_DEGREE;
@@ -81,7 +83,8 @@ fn bounds_around(Point { longitude, latitude }: Point, east: f64, north: f64) ->
 }
 
 fn bounds_of(vertices: &[Point]) -> Bounds {
-    let (low, high) = (f64::NEG_INFINITY, f64::INFINITY);
+    let low = f64::NEG_INFINITY;
+    let high = f64::INFINITY;
     let empty = Bounds { west: high, east: low, south: high, north: low };
     vertices.iter().fold(empty, |bounds, vertex| Bounds {
         west: bounds.west.min(vertex.longitude),
@@ -108,7 +111,8 @@ pub(super) fn centroid(vertices: &[Point]) -> Point {
 fn encloses(vertices: &[Point], Point { longitude, latitude }: Point) -> bool {
     let edges = vertices.iter().zip(vertices.last().into_iter().chain(vertices));
     let crossed = edges.filter(|(from, to)| {
-        let (east, north) = (to.longitude - from.longitude, to.latitude - from.latitude);
+        let east = to.longitude - from.longitude;
+        let north = to.latitude - from.latitude;
         (from.latitude > latitude) != (to.latitude > latitude)
             && longitude < from.longitude + east * (latitude - from.latitude) / north
     });

@@ -221,9 +221,11 @@ fn numbers(outcomes: Vec<Option<bool>>, [unchanged, changed]: [i64; 2]) -> Reply
 }
 
 fn expire(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>, unit: Unit) -> Executed {
-    let (key, reader) = (arguments.word()?, writer.reader());
+    let key = arguments.word()?;
+    let reader = writer.reader();
     reader.hash(key)?;
-    let (lifetime, clock) = (lifetime(reader, &mut arguments, unit)?, reader.store.clock());
+    let lifetime = lifetime(reader, &mut arguments, unit)?;
+    let clock = reader.store.clock();
     let mut conditions = [false; 4];
     let count_error = "Parameter `numFields` should be greater than 0";
     let fields = fields_among_options(arguments, 1, count_error, |arguments| {
@@ -257,7 +259,8 @@ fn persist(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Execute
 
 /// Unlike TTL, these commands round up.
 fn time_to_live(reader: Reader<'_>, mut arguments: Arguments<'_>, unit: Unit) -> Executed {
-    let (hash, fields) = (reader.hash(arguments.word()?)?, only_fields(arguments)?);
+    let hash = reader.hash(arguments.word()?)?;
+    let fields = only_fields(arguments)?;
     reader.budget.charge(Step::LookUp, 2 * fields.len())?;
     reader.budget.reply_items(fields.len())?;
     let clock = reader.store.clock().advanced_to(reader.now_ms);
@@ -299,7 +302,9 @@ fn get_and_delete(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
 }
 
 fn get_and_expire(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, reader, mut expiry) = (arguments.word()?, writer.reader(), None);
+    let key = arguments.word()?;
+    let reader = writer.reader();
+    let mut expiry = None;
     reader.hash(key)?;
     let fields = fields_among_options(arguments, 1, "invalid number of fields", |arguments| {
         expiry_option(reader, arguments, "PERSIST", &mut expiry)
@@ -308,9 +313,12 @@ fn get_and_expire(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
 }
 
 fn set_and_expire(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, reader) = (arguments.word()?, writer.reader());
+    let key = arguments.word()?;
+    let reader = writer.reader();
     // Whether the key must exist, and whether each field must.
-    let (mut expiry, mut key_exists, mut fields_exist) = (None, None, None);
+    let mut expiry = None;
+    let mut key_exists = None;
+    let mut fields_exist = None;
     let words = fields_among_options(arguments, 2, "invalid number of fields", |arguments| {
         for (names, condition) in
             [(["NX", "XX"], &mut key_exists), (["FNX", "FXX"], &mut fields_exist)]
@@ -322,7 +330,8 @@ fn set_and_expire(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> 
         }
         expiry_option(reader, arguments, "KEEPTTL", &mut expiry)
     })?;
-    let (pairs, hash) = (words.as_chunks::<2>().0, reader.hash(key)?);
+    let pairs = words.as_chunks::<2>().0;
+    let hash = reader.hash(key)?;
     writer.budget.charge(Step::AddToSortedSet, pairs.len())?;
     let exists = |[field, _]: &[Bytes; 2]| hash.is_some_and(|it| it.get(field).is_some());
     if key_exists.is_some_and(|wanted| wanted != hash.is_some())

@@ -84,7 +84,8 @@ impl<'a> Encoded<'a> {
     ) -> Option<Vec<u8>> {
         let mut changed = None;
         for Observation { index, rank } in observations {
-            let (at, place) = (index / GROUP_REGISTERS, index % GROUP_REGISTERS);
+            let at = index / GROUP_REGISTERS;
+            let place = index % GROUP_REGISTERS;
             if rank > unpack(self.body.as_chunks().0[at])[place] {
                 let string = changed.get_or_insert_with(|| [&header(DENSE), self.body].concat());
                 let group = &mut string[HEADER_BYTES..].as_chunks_mut().0[at];
@@ -118,7 +119,8 @@ fn merge_dense(body: &[u8], registers: &mut Registers) -> Result<(), Corrupt> {
 }
 
 fn merge_sparse(body: &[u8], registers: &mut Registers) -> Result<(), Corrupt> {
-    let (mut bytes, mut start) = (body.iter().copied(), 0);
+    let mut bytes = body.iter().copied();
+    let mut start = 0;
     while let Some(byte) = bytes.next() {
         let (rank, extra) = match byte {
             ..LONG_EMPTY_RUN => (0, byte.into()),

@@ -64,18 +64,22 @@ impl Registers {
 
 /// σ(x) = x + Σ x^(2^k) · 2^(k − 1), for k from 1. It is infinite if all registers are empty.
 fn sigma(x: f64) -> f64 {
-    let (mut power, mut weight) = (x, 0.5);
+    let mut power = x;
+    let mut weight = 0.5;
     series(x, || {
-        (power, weight) = (power * power, weight * 2.0);
+        power = power * power;
+        weight = weight * 2.0;
         power * weight
     })
 }
 
 /// τ(x) = (1 − x − Σ (1 − x^(2^−k))² · 2^−k) / 3, for k from 1.
 fn tau(x: f64) -> f64 {
-    let (mut root, mut weight) = (x, 1.0);
+    let mut root = x;
+    let mut weight = 1.0;
     let next_term = || {
-        (root, weight) = (root.sqrt(), weight / 2.0);
+        root = root.sqrt();
+        weight = weight / 2.0;
         -(1.0 - root) * (1.0 - root) * weight
     };
     series(1.0 - x, next_term) / 3.0

@@ -23,7 +23,8 @@ pub(super) fn inspect(
     budget: &Budget,
     mut arguments: Arguments<'_>,
 ) -> Executed {
-    let (store, leases) = (databases.get(database), &databases.leases);
+    let store = databases.get(database);
+    let leases = &databases.leases;
     if arguments.keyword("KEYS") {
         let keys = store.leased.keys_of(LeaseId(arguments.position(0)?));
         return list(budget, keys.filter(|key| store.find(key).is_some()).map(Reply::Value));

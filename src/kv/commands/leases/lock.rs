@@ -50,8 +50,10 @@ impl LockRequest {
     }
 
     fn parse(mut arguments: Arguments<'_>) -> Result<LockRequest, Failure> {
-        let (key, value) = (arguments.word()?.clone(), arguments.word()?.clone());
-        let (mut lease, mut wait_ms) = (None, None);
+        let key = arguments.word()?.clone();
+        let value = arguments.word()?.clone();
+        let mut lease = None;
+        let mut wait_ms = None;
         let usage = || Failure::new("syntax error; send LOCK key value LEASE id [WAIT ms]");
         while !arguments.is_empty() {
             if lease.is_none() && arguments.keyword("LEASE") {
@@ -67,7 +69,8 @@ impl LockRequest {
 
     /// The call that takes the lock or a place in its queue. Its reply is a [`LockAttempt`].
     pub(crate) fn queueing_call(&self) -> Call {
-        let (key, value) = (self.key.clone(), self.value.clone());
+        let key = self.key.clone();
+        let value = self.value.clone();
         let [lease, wait_ms] = [self.lease.0, self.wait_ms.unwrap_or(0)].map(word);
         let words = vec![key, value, "LEASE".into(), lease, "WAIT".into(), wait_ms];
         Call::new(b"LOCKQUEUE", words, 0).expect("the call is in the table")
@@ -101,7 +104,8 @@ pub(super) fn try_lock(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) ->
 
 /// The token, if the lease holds the lock or can have it at once.
 fn acquire(writer: &mut Writer<'_, '_>, request: &LockRequest) -> Result<Option<u64>, Failure> {
-    let (lock, lease) = (LockName::new(writer.database, &request.key), request.lease);
+    let lock = LockName::new(writer.database, &request.key);
+    let lease = request.lease;
     require(writer, lease)?;
     writer.reader().string(&lock.key)?;
     if let Some(token) = writer.databases.token_of(&lock, lease) {
@@ -128,14 +132,16 @@ pub(super) fn lock_or_queue(writer: &mut Writer<'_, '_>, arguments: Arguments<'_
     if let Some(token) = acquire(writer, &request)? {
         return Ok(integer(token));
     }
-    let (lock, lease) = (LockName::new(writer.database, &request.key), request.lease);
+    let lock = LockName::new(writer.database, &request.key);
+    let lease = request.lease;
     if writer.databases.leases.place(&lock, lease).is_none() {
         if writer.databases.leases.waiters() >= LOCK_WAITERS_MAX {
             return Err(too_big(format!("{LOCK_WAITERS_MAX} clients wait for locks; try later")));
         }
         reserve_key(writer, lease, &lock.key)?;
     }
-    let (requested_index, now_ms) = (writer.entry.index, writer.reader().now_ms);
+    let requested_index = writer.entry.index;
+    let now_ms = writer.reader().now_ms;
     let until_ms = request.wait_ms.filter(|ms| *ms > 0).map(|ms| now_ms.saturating_add(ms));
     let place = Place { lease, value: request.value[..].into(), requested_index, until_ms };
     writer.databases.leases.join_queue(&lock, place);
@@ -146,7 +152,8 @@ pub(super) fn lock_or_queue(writer: &mut Writer<'_, '_>, arguments: Arguments<'_
 /// later request, and the timeout of the earlier one must not remove it.
 pub(super) fn leave_queue(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
     let lock = LockName::new(writer.database, arguments.word()?);
-    let (lease, index) = (LeaseId(arguments.position(0)?), arguments.position(0)?);
+    let lease = LeaseId(arguments.position(0)?);
+    let index = arguments.position(0)?;
     require(writer, lease)?;
     let leases = &mut writer.databases.leases;
     if leases.place(&lock, lease).is_some_and(|place| place.requested_index == index) {
@@ -156,7 +163,8 @@ pub(super) fn leave_queue(writer: &mut Writer<'_, '_>, mut arguments: Arguments<
 }
 
 pub(super) fn unlock(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, token) = (arguments.word()?, arguments.position(0)?);
+    let key = arguments.word()?;
+    let token = arguments.position(0)?;
     let store = writer.reader().store;
     let has_token = store.find(key).is_some_and(|found| found.version == token);
     Ok(flag(has_token && store.lease_of(key).is_some() && writer.delete(key)))

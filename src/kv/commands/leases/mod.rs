@@ -154,7 +154,8 @@ fn list(writer: &Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
 
 /// SET with the option LEASE. The arguments are those that the client has sent.
 fn set_leased(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, value) = (arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let value = arguments.word()?;
     // The server that accepted the command has checked the lengths.
     let cluster_version = writer.entry.version;
     let limits = ParseLimits { key_bytes: usize::MAX, value_bytes: usize::MAX, cluster_version };

@@ -123,7 +123,9 @@ impl NewId {
 
 /// XADD
 pub(super) fn add(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, mut trim, mut may_create) = (arguments.word()?, Trim::default(), true);
+    let key = arguments.word()?;
+    let mut trim = Trim::default();
+    let mut may_create = true;
     loop {
         if arguments.keyword("NOMKSTREAM") {
             may_create = false;
@@ -163,7 +165,9 @@ pub(super) fn range(
     mut arguments: Arguments<'_>,
     is_reverse: bool,
 ) -> Executed {
-    let (key, from, to) = (arguments.word()?, arguments.word()?, arguments.word()?);
+    let key = arguments.word()?;
+    let from = arguments.word()?;
+    let to = arguments.word()?;
     let ids = if is_reverse { words::interval(to, from) } else { words::interval(from, to) }?;
     let mut count = usize::MAX;
     while arguments.keyword("COUNT") {
@@ -202,7 +206,8 @@ pub(in crate::kv::commands) fn kept_by_trim(
 
 /// XTRIM
 pub(super) fn trim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, mut trim) = (arguments.word()?, Trim::default());
+    let key = arguments.word()?;
+    let mut trim = Trim::default();
     while trim.take_option(&mut arguments)? {}
     arguments.finish()?;
     trim.check(true)?;
@@ -215,8 +220,10 @@ pub(super) fn set_id(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) 
     let too_small = |what: &str, than: &str| {
         Err(Failure::new(&format!("The {what} specified in XSETID is smaller than the {than}")))
     };
-    let (key, last_id) = (arguments.word()?, words::id(arguments.word()?)?);
-    let (mut entries_added, mut max_deleted_id) = (None, StreamId::MIN);
+    let key = arguments.word()?;
+    let last_id = words::id(arguments.word()?)?;
+    let mut entries_added = None;
+    let mut max_deleted_id = StreamId::MIN;
     while !arguments.rest().is_empty() {
         if arguments.keyword("ENTRIESADDED") {
             let number = u64::try_from(arguments.integer()?);

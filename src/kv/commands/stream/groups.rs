@@ -123,7 +123,8 @@ fn create_consumer(writer: &mut Writer<'_, '_>, target: [&Bytes; 2], name: &[u8]
         return Ok(flag(false));
     }
     words::check_name(name)?;
-    let (now_ms, version) = (writer.reader().unix_ms(), writer.entry.version);
+    let now_ms = writer.reader().unix_ms();
+    let version = writer.entry.version;
     modify(writer, target, &mut |group| see(group, name, now_ms, version))?;
     writer.notify(Class::Stream, "xgroup-createconsumer", target[0]);
     Ok(flag(true))

@@ -27,7 +27,9 @@ const NEVER: Reply = Reply::Integer(-1);
 type Pairs = Vec<(&'static str, Reply)>;
 
 pub(super) fn describe(reader: Reader<'_>, all: Arguments<'_>) -> Executed {
-    let (mut arguments, budget, version) = (all, reader.budget, reader.version);
+    let mut arguments = all;
+    let budget = reader.budget;
+    let version = reader.version;
     let subcommand = words::subcommand(&mut arguments)?;
     let Some(key) = arguments.optional() else { return Ok(words::help(HELP)) };
     let stream = reader.get::<Stream>(key)?.ok_or(Failure::Error(Reply::no_such_key()))?;

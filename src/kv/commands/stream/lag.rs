@@ -63,7 +63,8 @@ fn has_gap_from(stream: &Stream, id: StreamId) -> bool {
 /// The number of entries that were ever added with this id or a lower one, if the counters
 /// determine it.
 fn added_up_to(stream: &Stream, id: StreamId) -> Option<u64> {
-    let (counters, len) = (stream.counters(), stream.len() as u64);
+    let counters = stream.counters();
+    let len = stream.len() as u64;
     if counters.entries_added == 0 || id == counters.last_id || id < counters.last_id && len == 0 {
         return Some(counters.entries_added);
     }

@@ -21,7 +21,9 @@ const AUTOCLAIM_ATTEMPTS_PER_COUNT: usize = 10;
 
 /// XACK
 pub(super) fn acknowledge(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (key, name, mut acknowledged) = (arguments.word()?, arguments.word()?, 0);
+    let key = arguments.word()?;
+    let name = arguments.word()?;
+    let mut acknowledged = 0;
     if let Some(group) = writer.get::<Stream>(key)?.and_then(|stream| stream.group(name)) {
         let ids = words::ids(arguments.rest())?;
         if ids.iter().any(|id| group.pending(*id).is_some()) {
@@ -42,14 +44,17 @@ pub(super) fn list(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Executed
         _ => return Err(Failure::syntax()),
     }
     let idle_ms_min = if arguments.keyword("IDLE") { arguments.integer()? } else { 0 };
-    let (first, last) = (arguments.word()?, arguments.word()?);
-    let (count, ids) = (at_least_zero(arguments.integer()?), words::interval(first, last)?);
+    let first = arguments.word()?;
+    let last = arguments.word()?;
+    let count = at_least_zero(arguments.integer()?);
+    let ids = words::interval(first, last)?;
     let (_, group) = find_group(reader, target, "")?;
     let consumer = match arguments.optional().map(|name| group.consumer(name)) {
         Some(None) => return Ok(Reply::List(Vec::new())),
         consumer => consumer.flatten(),
     };
-    let (now_ms, mut items) = (reader.unix_ms(), Vec::new());
+    let now_ms = reader.unix_ms();
+    let mut items = Vec::new();
     for (id, pending) in group.pending_in(ids, consumer) {
         if items.len() == count {
             break;
@@ -186,14 +191,16 @@ fn number(arguments: &mut Arguments<'_>, what: &str) -> Result<i64, Failure> {
 
 /// XCLAIM. It works on a copy of the group, because a later entry may exceed the budget.
 pub(super) fn claim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (reader, target) = (writer.reader(), [arguments.word()?, arguments.word()?]);
+    let reader = writer.reader();
+    let target = [arguments.word()?, arguments.word()?];
     let (stream, before) = find_group(reader, target, "")?;
     let mut claim = Claim::parse(&mut arguments, reader.unix_ms())?;
     let ids: Vec<_> = arguments.rest().iter().map_while(|word| words::id(word).ok()).collect();
     arguments.words(ids.len())?;
     claim.parse_options(arguments)?;
     words::check_name(claim.consumer)?;
-    let (mut group, mut claimed) = (before.clone(), Vec::new());
+    let mut group = before.clone();
+    let mut claimed = Vec::new();
     group.cursor.last_id = group.cursor.last_id.max(claim.last_id);
     let mut is_changed = group.cursor != before.cursor;
     for id in ids {
@@ -210,13 +217,17 @@ pub(super) fn claim(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -
 
 /// XAUTOCLAIM. Like XCLAIM, it works on a copy of the group.
 pub(super) fn claim_from(writer: &mut Writer<'_, '_>, mut arguments: Arguments<'_>) -> Executed {
-    let (reader, target) = (writer.reader(), [arguments.word()?, arguments.word()?]);
+    let reader = writer.reader();
+    let target = [arguments.word()?, arguments.word()?];
     let mut claim = Claim::parse(&mut arguments, reader.unix_ms())?;
     let (ids, count) = parse_scan(arguments, &mut claim)?;
     let (stream, before) = find_group(reader, target, "")?;
     words::check_name(claim.consumer)?;
-    let (mut group, mut claimed, mut deleted) = (before.clone(), Vec::new(), Vec::new());
-    let (attempts, mut next) = (count.saturating_mul(AUTOCLAIM_ATTEMPTS_PER_COUNT), StreamId::MIN);
+    let mut group = before.clone();
+    let mut claimed = Vec::new();
+    let mut deleted = Vec::new();
+    let attempts = count.saturating_mul(AUTOCLAIM_ATTEMPTS_PER_COUNT);
+    let mut next = StreamId::MIN;
     for (attempt, (id, _)) in before.pending_in(ids, None).enumerate() {
         if attempt == attempts || claimed.len() + deleted.len() == count {
             next = id;
@@ -241,7 +252,8 @@ fn parse_scan(
     claim: &mut Claim<'_>,
 ) -> Result<(RangeInclusive<StreamId>, usize), Failure> {
     const INVALID_COUNT: &str = "COUNT must be > 0";
-    let (start, mut count) = (words::interval_start(arguments.word()?)?, AUTOCLAIM_COUNT);
+    let start = words::interval_start(arguments.word()?)?;
+    let mut count = AUTOCLAIM_COUNT;
     loop {
         if arguments.keyword("JUSTID") {
             claim.is_just_id = true;

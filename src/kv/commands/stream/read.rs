@@ -57,7 +57,8 @@ impl StreamRead {
             let error = "option is only supported by XREADGROUP. You called XREAD instead.";
             is_group.then_some(()).ok_or_else(|| Failure::new(&format!("The {option} {error}")))
         };
-        let (mut read, mut at) = (StreamRead { is_group, ..StreamRead::default() }, 0);
+        let mut read = StreamRead { is_group, ..StreamRead::default() };
+        let mut at = 0;
         loop {
             at += match &words[at..] {
                 [option, _, ..] if is(option, "STREAMS") => {
@@ -208,10 +209,12 @@ fn reply(items: Vec<Reply>) -> Reply {
 ///
 /// It works on copies of the groups, because a later key may exceed the budget or repeat this one.
 pub(super) fn read_group(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) -> Executed {
-    let (reader, words) = (writer.reader(), arguments.rest());
+    let reader = writer.reader();
+    let words = arguments.rest();
     let read = StreamRead::parse(words, true, reader.version)?;
     let group_at = read.group_at.ok_or_else(Failure::syntax)?;
-    let (name, consumer) = (&words[group_at], &words[group_at + 1]);
+    let name = &words[group_at];
+    let consumer = &words[group_at + 1];
     let mut requests = Vec::new();
     for (key, word) in read.streams(words) {
         let found = words::find_group(reader, [key, name], " in XREADGROUP with GROUP option")?;
@@ -220,7 +223,8 @@ pub(super) fn read_group(writer: &mut Writer<'_, '_>, arguments: Arguments<'_>) 
     words::check_name(consumer)?;
     let Reader { budget, version, .. } = reader;
     let visit = Visit { read: &read, consumer, now_ms: reader.unix_ms(), budget, version };
-    let (mut items, mut copies) = (Vec::new(), BTreeMap::<&Bytes, (Group, bool)>::new());
+    let mut items = Vec::new();
+    let mut copies = BTreeMap::<&Bytes, (Group, bool)>::new();
     for (key, (stream, group), history) in requests {
         let cursor = copies.get(key).map_or(group, |(copy, _)| copy).cursor;
         let is_listed = history.is_some() || stream.top_id() > cursor.last_id;
@@ -299,7 +303,8 @@ impl Visit<'_> {
         group: &mut Group,
         after_id: StreamId,
     ) -> Result<Vec<Reply>, Failure> {
-        let (before, mut entries) = (group.clone(), Vec::new());
+        let before = group.clone();
+        let mut entries = Vec::new();
         let pending = before.pending_in(after_id.following(), before.consumer(self.consumer));
         for (id, pending) in pending.take(self.read.count_max()) {
             self.budget.visit(2 * SEEK_WORK)?;

@@ -101,7 +101,8 @@ pub(super) fn find_group<'a>(
 ) -> Result<(&'a Stream, &'a Group), Failure> {
     let found = reader.get::<Stream>(key)?.and_then(|stream| Some((stream, stream.group(name)?)));
     found.ok_or_else(|| {
-        let (key, name) = (quoted(key), quoted(name));
+        let key = quoted(key);
+        let name = quoted(name);
         Failure::with_code(&format!("NOGROUP No such key {key} or consumer group {name}{context}"))
     })
 }
@@ -112,7 +113,8 @@ pub(super) fn group_of<'a>(
     [key, name]: [&Bytes; 2],
 ) -> Result<&'a Group, Failure> {
     stream.group(name).ok_or_else(|| {
-        let (key, name) = (quoted(key), quoted(name));
+        let key = quoted(key);
+        let name = quoted(name);
         Failure::with_code(&format!("NOGROUP No such consumer group {name} for key name {key}"))
     })
 }
@@ -120,7 +122,8 @@ pub(super) fn group_of<'a>(
 /// Consumes the name of a subcommand, and checks its number of arguments. Returns the name as the
 /// row has it.
 pub(super) fn subcommand(arguments: &mut Arguments<'_>) -> Result<&'static str, Failure> {
-    let (command, word) = (arguments.command(), arguments.word()?);
+    let command = arguments.command();
+    let word = arguments.word()?;
     let found = arguments.spec.subcommand(word).ok_or_else(|| {
         Failure::new(&format!("unknown subcommand {}. Try {command} HELP.", quoted(word)))
     })?;

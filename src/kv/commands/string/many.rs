@@ -14,7 +14,8 @@ pub(super) fn set_with_expiry(
     let count = count.ok_or_else(|| Failure::new("invalid numkeys value"))? as usize;
     let words = arguments.words(2 * count);
     let words = words.map_err(|_| Failure::new("wrong number of key-value pairs"))?;
-    let (pairs, (must_exist, expiry)) = (words.as_chunks::<2>().0, parse_options(arguments)?);
+    let pairs = words.as_chunks::<2>().0;
+    let (must_exist, expiry) = parse_options(arguments)?;
     let (store, entry) = writer.select(writer.database);
     if let Expiry::Set(deadline) = expiry
         && store.lifetime(deadline).is_none()
@@ -33,7 +34,8 @@ pub(super) fn set_with_expiry(
 /// time is checked only after the syntax.
 fn parse_options(mut arguments: Arguments<'_>) -> Parsed<(Option<bool>, Expiry)> {
     const CONFLICT: &str = "MSETEX takes only one condition and one expiry";
-    let (mut must_exist, mut expiry) = (None, None);
+    let mut must_exist = None;
+    let mut expiry = None;
     while let Some(option) = arguments.optional() {
         if is(option, "NX") || is(option, "XX") {
             set_once(&mut must_exist, option, is(option, "XX"), CONFLICT)?;

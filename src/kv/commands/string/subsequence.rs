@@ -29,9 +29,12 @@ pub(super) fn describe(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Exec
         Ok(string) => reader.budget.join(string.unwrap_or(StoredString::EMPTY)).map(Slice::get),
         Err(_) => Err(Failure::new("The specified keys must contain string values")),
     };
-    let (a, b) = (string(arguments.word()?)?, string(arguments.word()?)?);
-    let (mut only_length, mut positions, mut with_lengths, mut length_min) =
-        (false, false, false, 0);
+    let a = string(arguments.word()?)?;
+    let b = string(arguments.word()?)?;
+    let mut only_length = false;
+    let mut positions = false;
+    let mut with_lengths = false;
+    let mut length_min = 0;
     while let Some(option) = arguments.optional() {
         match option {
             it if is(it, "LEN") => only_length = true,
@@ -87,24 +90,29 @@ fn longest(a: &[u8], b: &[u8], budget: &Budget) -> Result<Vec<Match>, Failure> {
     let mut drops_a = vec![0u64; pairs.div_ceil(64)];
     let mut lengths = vec![0u16; b.len()];
     for (row, a_byte) in a.iter().enumerate() {
-        let (mut diagonal, mut left) = (0, 0);
+        let mut diagonal = 0;
+        let mut left = 0;
         for (pair, (b_byte, length)) in (row * b.len()..).zip(b.iter().zip(&mut lengths)) {
             let above = *length;
             drops_a[pair / 64] |= u64::from(above > left) << (pair % 64);
             *length = if a_byte == b_byte { diagonal + 1 } else { above.max(left) };
-            (diagonal, left) = (above, *length);
+            diagonal = above;
+            left = *length;
         }
     }
 
     let mut matches: Vec<Match> = Vec::new();
-    let (mut a_end, mut b_end) = (a.len(), b.len());
+    let mut a_end = a.len();
+    let mut b_end = b.len();
     while a_end > 0 && b_end > 0 {
-        let (in_a, in_b) = (a_end - 1, b_end - 1);
+        let in_a = a_end - 1;
+        let in_b = b_end - 1;
         let pair = in_a * b.len() + in_b;
         if a[in_a] == b[in_b] {
             let next = matches.pop_if(|next| (next.in_a, next.in_b) == (a_end, b_end));
             matches.push(Match { in_a, in_b, length: 1 + next.map_or(0, |next| next.length) });
-            (a_end, b_end) = (in_a, in_b);
+            a_end = in_a;
+            b_end = in_b;
         } else if drops_a[pair / 64] >> (pair % 64) & 1 == 1 {
             a_end = in_a;
         } else {

@@ -156,7 +156,8 @@ impl<'a> Arguments<'a> {
         ends: [&str; 2],
     ) -> Result<(&'a [Bytes], bool, usize), Failure> {
         let key_count = self.count(1, "numkeys should be greater than 0")?;
-        let (keys, is_second) = (self.words(key_count)?, self.either(ends)?);
+        let keys = self.words(key_count)?;
+        let is_second = self.either(ends)?;
         let count = match self.keyword("COUNT") {
             true => self.count(1, "count should be greater than 0")?,
             false => 1,
@@ -217,7 +218,8 @@ pub(crate) fn is(word: &[u8], keyword: &str) -> bool {
 pub(in crate::kv::commands) fn index_range(start: i64, stop: i64, len: usize) -> Range<usize> {
     let from_left = |at: i64| if at < 0 { at.saturating_add_unsigned(len as u64) } else { at };
     let clamp = |at: i64| usize::try_from(at.max(0)).map_or(len, |at| at.min(len));
-    let (start, end) = (clamp(from_left(start)), clamp(from_left(stop).saturating_add(1)));
+    let start = clamp(from_left(start));
+    let end = clamp(from_left(stop).saturating_add(1));
     if start < end { start..end } else { 0..0 }
 }
 

@@ -153,7 +153,8 @@ impl<'entry> Writer<'_, 'entry> {
         key: &Bytes,
         mut modify: impl FnMut(&mut FieldsMut<'_>) -> &'e [&'e str],
     ) -> Result<(), Failure> {
-        let (clock, mut events) = (self.reader().store.clock(), &[][..]);
+        let clock = self.reader().store.clock();
+        let mut events = &[][..];
         let mut modify = |collection: &mut Collection| {
             events = modify(&mut FieldsMut { collection, clock });
             !events.is_empty()

@@ -125,13 +125,15 @@ impl Extended {
         const SCALE: u128 = 10u128.pow(17);
         // The magnitude is `significand` × 2^`exponent`.
         let bits = self.0.abs().to_bits();
-        let (significand, exponent) = (bits as u64, (bits >> 64) as i32 - 16383 - 63);
+        let significand = bits as u64;
+        let exponent = (bits >> 64) as i32 - 16383 - 63;
         let sign = if self.0.is_negative() { "-" } else { "" };
         if exponent >= 0 {
             return format!("{sign}{}", format_shifted(significand, exponent.unsigned_abs()));
         }
         // `scaled` is below 2^121, so that every longer shift gives 0 too.
-        let (scaled, shift) = (u128::from(significand) * SCALE, exponent.unsigned_abs().min(127));
+        let scaled = u128::from(significand) * SCALE;
+        let shift = exponent.unsigned_abs().min(127);
         let rounded = (scaled + (1 << (shift - 1)) - 1 + ((scaled >> shift) & 1)) >> shift;
         if rounded == 0 {
             return "0".into();
@@ -147,10 +149,12 @@ fn format_shifted(number: u64, mut shift: u32) -> String {
     // Groups of nine digits, the lowest first.
     let mut groups = vec![number % BASE, number / BASE % BASE, number / BASE / BASE];
     while shift > 0 {
-        let (step, mut carry) = (shift.min(29), 0);
+        let step = shift.min(29);
+        let mut carry = 0;
         for group in &mut groups {
             let product = (*group << step) + carry;
-            (*group, carry) = (product % BASE, product / BASE);
+            *group = product % BASE;
+            carry = product / BASE;
         }
         groups.extend((carry > 0).then_some(carry));
         shift -= step;

@@ -183,12 +183,17 @@ impl<F> CommandRow<F> {
     pub(crate) const fn concat<'a, const N: usize>(
         tables: &[&'a [CommandRow<F>]],
     ) -> [&'a CommandRow<F>; N] {
-        let (mut rows, mut at, mut table, mut row) = ([&tables[0][0]; N], 0, 0, 0);
+        let mut rows = [&tables[0][0]; N];
+        let mut at = 0;
+        let mut table = 0;
+        let mut row = 0;
         while at < N {
             rows[at] = &tables[table][row];
-            (at, row) = (at + 1, row + 1);
+            at = at + 1;
+            row = row + 1;
             if row == tables[table].len() {
-                (table, row) = (table + 1, 0);
+                table = table + 1;
+                row = 0;
             }
         }
         rows

@@ -29,7 +29,9 @@ pub(in crate::kv::commands) fn page<'a, T>(
     candidates: impl Iterator<Item = (u64, impl Into<Member<'a>>, T)>,
     rest: impl Fn(T) -> Option<Executed>,
 ) -> Executed {
-    let (mut glob, mut count, mut has_values) = (None, COUNT, true);
+    let mut glob = None;
+    let mut count = COUNT;
+    let mut has_values = true;
     while !arguments.rest().is_empty() {
         if arguments.keyword("MATCH") {
             glob = Some(arguments.word()?);
@@ -56,7 +58,8 @@ pub(in crate::kv::commands) fn page<'a, T>(
     }
     budget.charge(Step::CompileGlob, glob_bytes)?;
     let pattern = glob.map(|glob| Pattern::new(glob));
-    let (mut items, mut last) = (Vec::new(), None);
+    let mut items = Vec::new();
+    let mut last = None;
     for (visited, (cursor, name, other)) in candidates.enumerate() {
         if visited >= count && last != Some(cursor) {
             return Ok(reply(cursor, items));

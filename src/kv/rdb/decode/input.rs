@@ -28,7 +28,9 @@ pub struct Allowance {
 
 impl Allowance {
     pub fn new(bytes_max: usize) -> Allowance {
-        let (requested_bytes, requested_items, refuses_field_deadlines) = Default::default();
+        let requested_bytes = Default::default();
+        let requested_items = Default::default();
+        let refuses_field_deadlines = Default::default();
         let items_max = usize::MAX;
         Allowance {
             bytes_max,
@@ -175,7 +177,8 @@ impl<R: Read> Input<R> {
         if self.size.is_some_and(|size| len > size - self.offset) {
             return Err(Error::Truncated);
         }
-        let (len, mut bytes) = (self.allowance.item(len)?, Vec::new());
+        let len = self.allowance.item(len)?;
+        let mut bytes = Vec::new();
         while bytes.len() < len {
             let start = bytes.len();
             let trusted = if self.size.is_some() { len } else { start.max(TRUSTED_BYTES_MAX) };

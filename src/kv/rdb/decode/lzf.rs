@@ -15,7 +15,8 @@ pub(super) const MALFORMED: &str = "a compressed string is malformed";
 pub(super) fn decompress(mut input: &[u8], len: usize) -> Option<Vec<u8>> {
     let mut output = Vec::with_capacity(len);
     while let Some(&control) = input.split_off_first() {
-        let (high, low) = (usize::from(control >> 5), usize::from(control & 0x1f));
+        let high = usize::from(control >> 5);
+        let low = usize::from(control & 0x1f);
         let space = len - output.len();
         if high == 0 {
             output.extend_from_slice(input.split_off(..=low).filter(|run| run.len() <= space)?);

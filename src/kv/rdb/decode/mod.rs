@@ -85,7 +85,8 @@ fn packed<R: Read, T>(
     mut item: impl FnMut(&mut Packed<'_>, &mut Allowance) -> Result<T, Error>,
 ) -> Result<Vec<T>, Error> {
     let bytes = input.string()?;
-    let (mut packed, mut items) = (Packed::new(packing, &bytes)?, Vec::new());
+    let mut packed = Packed::new(packing, &bytes)?;
+    let mut items = Vec::new();
     while packed.has_more()? {
         items.push(item(&mut packed, &mut input.allowance)?);
     }

@@ -47,7 +47,8 @@ impl<'a> Packed<'a> {
         let first = u32::from_le_bytes(it.array()?) as usize;
         if let Packing::Intset = packing {
             ensure(matches!(first, 2 | 4 | 8), MALFORMED)?;
-            (it.width, it.count) = (first, Some(u32::from_le_bytes(it.array()?).into()));
+            it.count = Some(u32::from_le_bytes(it.array()?).into());
+            it.width = first;
             return Ok(it);
         }
         if let Packing::Ziplist = packing {

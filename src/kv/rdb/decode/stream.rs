@@ -64,8 +64,11 @@ fn read_node(
     allowance: &mut Allowance,
 ) -> Result<(), Error> {
     let mut node = Packed::new(Packing::Listpack, bytes)?;
-    let (live, _deleted, name_count) = (node.count()?, node.count()?, node.count()?);
-    let (shared_names, len_before) = (node.clone(), entries.len());
+    let live = node.count()?;
+    let _deleted = node.count()?;
+    let name_count = node.count()?;
+    let shared_names = node.clone();
+    let len_before = entries.len();
     // The names, and the 0 that ends them.
     (0..=name_count).try_for_each(|_| node.element().map(drop))?;
     while node.has_more()? {
@@ -99,7 +102,8 @@ fn read_group<R: Read>(
     stream: &Stream,
 ) -> Result<Option<Group>, Error> {
     input.allowance.item(4 * RECORD_BYTES)?;
-    let (name, last_id) = (input.string()?, id(input)?);
+    let name = input.string()?;
+    let last_id = id(input)?;
     let entries_read = match kind {
         kind::STREAM => stream.assumed_entries_read(last_id),
         // Redis writes -1 if it does not know.
@@ -107,8 +111,10 @@ fn read_group<R: Read>(
     };
     let mut pending = input.sequence(|input| {
         input.allowance.item(RECORD_BYTES)?;
-        let (id, delivered_ms) = (StreamId::from_bytes(input.array()?), time_ms(input)?);
-        let (delivered_ms, deliveries) = (delivered_ms.unwrap_or(0), input.length()?);
+        let id = StreamId::from_bytes(input.array()?);
+        let delivered_ms = time_ms(input)?;
+        let delivered_ms = delivered_ms.unwrap_or(0);
+        let deliveries = input.length()?;
         Ok((Pending { id, consumer: Vec::new(), delivered_ms, deliveries }, false))
     })?;
     let is_ordered = pending.is_sorted_by(|(a, _), (b, _)| a.id < b.id);
@@ -130,7 +136,8 @@ fn read_consumer<R: Read>(
     pending: &mut [(Pending, bool)],
 ) -> Result<Consumer, Error> {
     input.allowance.item(RECORD_BYTES)?;
-    let (name, seen_ms) = (input.string()?, time_ms(input)?.unwrap_or(0));
+    let name = input.string()?;
+    let seen_ms = time_ms(input)?.unwrap_or(0);
     let active_ms = if kind >= kind::STREAM_3 { time_ms(input)? } else { Some(seen_ms) };
     for _ in 0..input.length()? {
         let id = StreamId::from_bytes(input.array()?);
@@ -139,7 +146,8 @@ fn read_consumer<R: Read>(
             at.map_err(|_| Error::Malformed("a consumer owns an entry that is not pending"))?;
         let (entry, is_owned) = &mut pending[at];
         ensure(!*is_owned, "an entry is pending twice")?;
-        (entry.consumer, *is_owned) = (input.allowance.copy(&name)?, true);
+        entry.consumer = input.allowance.copy(&name)?;
+        *is_owned = true;
     }
     Ok(Consumer { name, seen_ms, active_ms })
 }

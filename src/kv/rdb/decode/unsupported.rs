@@ -47,7 +47,8 @@ pub(in crate::kv::rdb) fn skip_slot_import<R: Read>(input: &mut Input<R>) -> Res
 
 /// A sparse array: a cursor if it has one, and an index, a tag and a value for each element.
 pub(super) fn skip_array<R: Read>(input: &mut Input<R>) -> Result<String, Error> {
-    let (len, has_cursor) = (input.length()?, input.length()? != 0);
+    let len = input.length()?;
+    let has_cursor = input.length()? != 0;
     input.skip_lengths(has_cursor.into())?;
     for _ in 0..len {
         input.skip_lengths(1)?;

@@ -91,7 +91,8 @@ fn nodes(mut entries: &[StreamEntry]) -> Vec<&[StreamEntry]> {
 
 /// The listpack of a node. Its entries share the id and the names of the first.
 fn pack(entries: &[StreamEntry]) -> Vec<u8> {
-    let (first, mut node) = (&entries[0], Listpack::new());
+    let first = &entries[0];
+    let mut node = Listpack::new();
     let shared_names = || first.fields.iter().map(|(name, _)| name);
     [entries.len(), 0, first.fields.len()].into_iter().for_each(|it| node.integer(it as i64));
     shared_names().for_each(|name| node.string(name));
@@ -161,7 +162,8 @@ impl Listpack {
 
     fn finish(mut self) -> Vec<u8> {
         self.bytes.push(PACKED_END);
-        let (size, count) = (self.bytes.len() as u32, self.count.try_into().unwrap_or(u16::MAX));
+        let size = self.bytes.len() as u32;
+        let count = self.count.try_into().unwrap_or(u16::MAX);
         self.bytes[..4].copy_from_slice(&size.to_le_bytes());
         self.bytes[4..6].copy_from_slice(&count.to_le_bytes());
         self.bytes

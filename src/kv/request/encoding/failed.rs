@@ -13,7 +13,8 @@ use crate::kv::request::{Action, Command, Proposal, Statement};
 /// the result must never change.
 pub(crate) fn failed_in_place_of(original: &ByteView) -> Option<ByteView> {
     let (request, low_water_mark) = decode_header(original).ok()?;
-    let (key, value) = ("skipped by an operator".into(), "-".into());
+    let key = "skipped by an operator".into();
+    let value = "-".into();
     let too_big = Command::Append { key, value, value_bytes_max: 0 };
     let statement = Statement::in_first(Action::Command(too_big));
     let proposal = match decode_untagged(original) {
@@ -45,7 +46,8 @@ mod tests {
     }
 
     fn apply(machine: &mut StateMachine, command: &ByteView) -> Option<Reply> {
-        let (index, body) = (machine.applied_index() + 1, decode(command).expect("a command"));
+        let index = machine.applied_index() + 1;
+        let body = decode(command).expect("a command");
         machine.apply_body(index, 1, body, &mut Vec::new())?.reply
     }
 

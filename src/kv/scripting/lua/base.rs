@@ -113,7 +113,8 @@ fn collectgarbage(call: &Arguments<'_>) -> Result<Value> {
 }
 
 fn rawget(call: &Arguments<'_>) -> Result<Value> {
-    let (table, key) = (call.table(1)?, any(call, 2)?);
+    let table = call.table(1)?;
+    let key = any(call, 2)?;
     meter::count_lookup(call.lua, table.clone(), 1)?;
     let behind_proxy: Option<Table> = meter::shared(call.lua).proxies.raw_get(table)?;
     behind_proxy.as_ref().unwrap_or(table).raw_get(key)
@@ -197,7 +198,8 @@ pub(super) fn text(lua: &Lua, value: &Value) -> Result<Value> {
 fn unpack(call: &Arguments<'_>) -> Result<Vec<Value>> {
     let table = call.table(1)?;
     meter::count_length(call.lua, table)?;
-    let (first, last) = (call.int_or(2, 1)?, call.int_or(3, table.raw_len() as i64)?);
+    let first = call.int_or(2, 1)?;
+    let last = call.int_or(3, table.raw_len() as i64)?;
     let len = (last - first + 1).max(0);
     if len + call.count().min(3) as i64 > UNPACK_VALUES_MAX || last == i64::from(i32::MAX) {
         return Err(call.fail("too many results to unpack"));
@@ -212,7 +214,8 @@ fn unpack(call: &Arguments<'_>) -> Result<Vec<Value>> {
 /// Takes the first argument of `select` and the number of arguments. Returns the position of the
 /// first result among them.
 fn select(call: &Arguments<'_>) -> Result<Vec<Value>> {
-    let (index, count) = (call.int(1)?, call.integer(2)?);
+    let index = call.int(1)?;
+    let count = call.integer(2)?;
     let index = if index < 0 { count + index } else { index.min(count) };
     if index < 1 {
         return Err(call.bad(1, "index out of range"));
@@ -236,7 +239,8 @@ fn count_coroutine(call: &Arguments<'_>) -> Result<Vec<Value>> {
 
 /// Compiles text as a script is compiled. Bytecode is refused.
 fn loadstring(call: &Arguments<'_>) -> Result<Vec<Value>> {
-    let (lua, text) = (call.lua, call.string(1)?);
+    let lua = call.lua;
+    let text = call.string(1)?;
     let name = call.string(if call.has(2) { 2 } else { 1 })?;
     let name = name[..name.len().min(CHUNK_NAME_BYTES)].split(|&byte| byte == 0).next();
     let name = String::from_utf8_lossy(name.unwrap_or_default());

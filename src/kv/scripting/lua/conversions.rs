@@ -148,7 +148,8 @@ pub(super) fn replace_error(lua: &Lua, public: &Table) -> Result<()> {
 
 /// The value that `error(value, level)` raises.
 fn with_position(call: &Arguments<'_>) -> Result<Value> {
-    let (lua, level) = (call.lua, call.int_or(2, 1)?);
+    let lua = call.lua;
+    let level = call.int_or(2, 1)?;
     let value = call.get(1).unwrap_or(&Value::Nil);
     if level <= 0 || !value.is_string() && as_number(value).is_none() {
         return Ok(value.clone());

@@ -30,7 +30,8 @@ pub(super) struct Globals {
 impl Globals {
     pub(super) fn new(lua: &Lua) -> Result<Globals> {
         let tables = meter::install(lua)?;
-        let (environment, public) = (tables.environment.clone(), lua.create_table()?);
+        let environment = tables.environment.clone();
+        let public = lua.create_table()?;
         guards::install(lua, &environment)?;
         let libraries = libraries::install(lua)?;
         let run = base::install(lua, &public, &tables)?;
@@ -105,7 +106,8 @@ impl Globals {
 fn read_only(lua: &Lua, proxies: &Table, table: Table) -> Result<Table> {
     // The result of `getmetatable` must be read-only too. It is an empty proxy that is its own
     // metatable.
-    let (proxy, shown) = (lua.create_table()?, lua.create_table()?);
+    let proxy = lua.create_table()?;
+    let shown = lua.create_table()?;
     for (proxy, table) in [(&proxy, table), (&shown, lua.create_table()?)] {
         let metatable = lua.create_table_from([("__index", &table), ("__metatable", &shown)])?;
         define(lua, &metatable, &[("__newindex", refuse_assignment)], &[])?;

@@ -23,7 +23,8 @@ const CHECKS: [(Guard, Check); 8] = [
     }),
     (Guard::Comparison, |lua, left, right, _| {
         let (Value::String(left), Value::String(right)) = (left, right) else { return Ok(()) };
-        let (left, right) = (left.as_bytes(), right.as_bytes());
+        let left = left.as_bytes();
+        let right = right.as_bytes();
         meter::count_comparison(lua, if left.len() < right.len() { &left } else { &right })
     }),
     (Guard::ReadOnly, |lua, _, _, _| Err(meter::fail(lua, "Attempt to modify a readonly table"))),

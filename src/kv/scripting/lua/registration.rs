@@ -49,7 +49,8 @@ pub(super) struct Registered {
 
 impl Loader {
     pub(super) fn new(lua: &Lua, globals: &Globals) -> Result<Loader> {
-        let (api, redis) = (lua.create_table()?, globals.environment.raw_get::<Table>("redis")?);
+        let api = lua.create_table()?;
+        let redis = globals.environment.raw_get::<Table>("redis")?;
         for name in SHARED {
             api.raw_set(name, redis.get::<Value>(name)?)?;
         }
@@ -81,7 +82,8 @@ impl Loader {
     ) -> Result<std::result::Result<Registered, Vec<u8>>> {
         meter::charge(lua, GLOBALS_STEPS)?;
         meter::meter(lua).phase = Phase::Loading(Box::default());
-        let (functions, names) = Default::default();
+        let functions = Default::default();
+        let names = Default::default();
         lua.set_app_data(Registered { functions, callbacks: lua.create_table()?, names });
         let result = globals.with_only_redis(&self.api, || globals.run.call(chunk));
         let registered: Registered = lua.remove_app_data().expect("it was set above");
@@ -142,7 +144,9 @@ fn register_function(call: &Arguments<'_>) -> Result<Vec<Value>> {
 }
 
 fn named_arguments(lua: &Lua, named: &Table) -> Result<(FunctionInfo, Function)> {
-    let (mut name, mut body, mut function) = (None, None, FunctionInfo::default());
+    let mut name = None;
+    let mut body = None;
+    let mut function = FunctionInfo::default();
     meter::traverse(lua, named)?;
     for pair in named.pairs::<Value, Value>() {
         let (key, value) = pair?;

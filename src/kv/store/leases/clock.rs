@@ -66,7 +66,8 @@ impl LeaseClock {
         if !is_same_leader || is_stalled {
             self.last_outage = Some(OutageEnd { index, lease_ms: self.lease_ms });
         }
-        (self.ticked_at_ms, self.was_stalled) = (log_ms, is_same_leader && is_stalled);
+        self.ticked_at_ms = log_ms;
+        self.was_stalled = is_same_leader && is_stalled;
     }
 
     /// Timestamps are rounded down, so reaching a deadline does not prove that it has passed.

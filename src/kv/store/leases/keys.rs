@@ -58,7 +58,8 @@ impl LeasedKeys {
 
     pub(in crate::kv) fn detach(&mut self, key: &[u8]) {
         let Some((key, id)) = self.by_key.remove_with_key(&Key::new(key)) else { return };
-        let (key, id) = (key.name().clone(), LeaseId(id));
+        let key = key.name().clone();
+        let id = LeaseId(id);
         self.counts.decrement(id);
         self.bytes -= LEASE_RECORD_BYTES + key.len();
         self.by_lease.remove(&(id.0, key.clone()));

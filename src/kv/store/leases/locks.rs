@@ -173,7 +173,8 @@ impl Leases {
     /// their holders may still rely on them. The waiters may have been served since the backup.
     pub(in crate::kv) fn reset_for_new_cluster(&mut self, index: u64) {
         if self.is_used() {
-            (self.queues, self.header.restored_index) = (Queues::default(), index);
+            self.queues = Queues::default();
+            self.header.restored_index = index;
         }
     }
 

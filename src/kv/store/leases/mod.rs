@@ -174,7 +174,8 @@ impl Databases {
 
     fn start_lease(&mut self, entry: &EntryContext<'_>, id: LeaseId, owner: u64, ttl_ms: u64) {
         let now_ms = self.leases.header.clock.now_ms(self.first().clock_ms());
-        let (renewed_index, deadline_ms) = (entry.index, now_ms.saturating_add(ttl_ms));
+        let renewed_index = entry.index;
+        let deadline_ms = now_ms.saturating_add(ttl_ms);
         let lease = Lease { owner, ttl_ms, renewed_index, deadline_ms, due_ms: deadline_ms };
         self.leases.insert(id, lease);
     }
@@ -217,7 +218,8 @@ impl Databases {
         }
         let log_ms = self.first().clock_ms();
         self.leases.header.clock.tick(entry.index, log_ms, elected_at_ms);
-        let (clock, mut work) = (self.leases.header.clock, 0);
+        let clock = self.leases.header.clock;
+        let mut work = 0;
         while work < EXPIRED_PER_CLOCK_ENTRY_MAX
             && let Some(&(due_ms, id)) = self.leases.by_due_ms.get_min()
             && clock.has_passed(due_ms)

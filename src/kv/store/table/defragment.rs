@@ -29,9 +29,12 @@ impl Table {
     pub(in crate::kv::store) fn defragment(&mut self, cursor: &mut DefragmentCursor) {
         cursor.work_bytes += VISIT_BYTES;
         if cursor.group * GROUP_ROWS >= self.len() {
-            (cursor.store, cursor.group, cursor.large) = (cursor.store + 1, 0, 0);
+            cursor.store = cursor.store + 1;
+            cursor.group = 0;
+            cursor.large = 0;
         } else if self.defragment_group(cursor).is_none() {
-            (cursor.group, cursor.large) = (cursor.group + 1, 0);
+            cursor.group = cursor.group + 1;
+            cursor.large = 0;
         }
     }
 

@@ -99,7 +99,8 @@ impl Packed {
     /// Moves the bytes from offset `from` on, which is in row `at` or at its end, to `to`.
     /// Afterwards the buffer is not shared.
     fn move_tail(&mut self, at: usize, from: usize, to: usize) {
-        let (old_total, total) = (self.len(), self.len() - from + to);
+        let old_total = self.len();
+        let total = self.len() - from + to;
         if total > self.buffer.len() || self.is_shared() {
             self.reallocate(total.max(old_total));
         }

@@ -161,7 +161,8 @@ impl RowHeader {
     pub(super) fn read(bytes: &[u8]) -> (RowHeader, &[u8]) {
         let (flags, mut rest) = bytes.split_first().expect("a row has flags");
         let mut number = |length: u8| {
-            let (number, after) = (read_number(rest, length.into()), &rest[length.into()..]);
+            let number = read_number(rest, length.into());
+            let after = &rest[length.into()..];
             rest = after;
             number
         };

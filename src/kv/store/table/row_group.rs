@@ -263,7 +263,9 @@ impl RowGroup {
 impl Clone for RowGroup {
     fn clone(&self) -> RowGroup {
         let RowGroup { packed, overlay, large_bits, large, .. } = self;
-        let (packed, overlay, large) = (packed.clone(), overlay.clone(), large.clone());
+        let packed = packed.clone();
+        let overlay = overlay.clone();
+        let large = large.clone();
         RowGroup { packed, overlay, large_bits: *large_bits, large, unpacked: OnceLock::new() }
     }
 }

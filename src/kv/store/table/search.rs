@@ -17,7 +17,8 @@ pub(super) fn count_below<T>(
     is_below: impl Fn(&T) -> bool,
 ) -> usize {
     // The items before `start` are below, and those from `end` on are not.
-    let (mut start, mut end) = (0, items.len());
+    let mut start = 0;
+    let mut end = items.len();
     for step in STEPS {
         // From the end, because keys often arrive in ascending order.
         let probes = (start..end).rev().step_by(step);

@@ -107,7 +107,8 @@ fn random_number(rng: &mut Rng) -> u64 {
 
 /// Often equal to others, and otherwise of any length and on either clock.
 fn random_deadline(rng: &mut Rng) -> Option<StoredDeadline> {
-    let (common, ms) = (StoredDeadline::LogTime(rng.u64(1..4)), random_number(rng) >> 1);
+    let common = StoredDeadline::LogTime(rng.u64(1..4));
+    let ms = random_number(rng) >> 1;
     let rare = if rng.bool() { StoredDeadline::LogTime(ms) } else { StoredDeadline::TimeOfDay(ms) };
     [None, None, Some(common), Some(rare)][rng.usize(..4)]
 }
@@ -118,10 +119,13 @@ fn random_deadline(rng: &mut Rng) -> Option<StoredDeadline> {
 fn the_table_behaves_like_an_ordered_map() {
     let seed = fastrand::u64(..);
     println!("seed {seed}");
-    let (mut rng, mut pair, mut views) = (Rng::with_seed(seed), Pair::default(), Vec::new());
+    let mut rng = Rng::with_seed(seed);
+    let mut pair = Pair::default();
+    let mut views = Vec::new();
     let mut cursor = DefragmentCursor::default();
     for step in 1..6000 {
-        let (key, deadline) = (random_key(&mut rng), random_deadline(&mut rng));
+        let key = random_key(&mut rng);
+        let deadline = random_deadline(&mut rng);
         // The table grows and shrinks in turn.
         match rng.u8(..8) + if step % 2000 < 1200 { 0 } else { 4 } {
             0 => pair.set_deadline(&key, deadline),
@@ -145,7 +149,10 @@ fn the_table_behaves_like_an_ordered_map() {
             pair.compare();
             match step % 2000 {
                 1000 => pair = pair.clone(),
-                1500 => (pair, views) = (pair.reloaded(), Vec::new()),
+                1500 => {
+                    pair = pair.reloaded();
+                    views = Vec::new();
+                }
                 _ => {}
             }
         }
@@ -273,7 +280,8 @@ fn a_scan_resumes_at_any_position_among_keys_that_differ_only_in_their_last_byte
 
 #[test]
 fn colliding_keys_are_distinguished() {
-    let (mut rows, mut index) = (Rows::default(), Index::default());
+    let mut rows = Rows::default();
+    let mut index = Index::default();
     for key in [b"b", b"a"] {
         let header = RowHeader { version: 1, deadline: None, digest: None };
         index.insert(b"a", rows.push(key, header, NewValue::Packed(b"")));

@@ -256,7 +256,8 @@ fn redistribute<N: Number>(
     let total = first.len + second.len;
     match (&mut first.node, &mut second.node) {
         (Node::Leaf(left), Node::Leaf(right)) => {
-            let (left, right) = (Arc::make_mut(left), Arc::make_mut(right));
+            let left = Arc::make_mut(left);
+            let right = Arc::make_mut(right);
             let heads = [&left.heads[..left.len], &right.heads[..right.len]].concat();
             let row_numbers = [&left.rows[..left.len], &right.rows[..right.len]].concat();
             left.assign(&heads[..width], &row_numbers[..width]);
@@ -267,7 +268,8 @@ fn redistribute<N: Number>(
             first.len = width;
         }
         (Node::Branch(left), Node::Branch(right)) => {
-            let (left, right) = (Arc::make_mut(left), Arc::make_mut(right));
+            let left = Arc::make_mut(left);
+            let right = Arc::make_mut(right);
             if width < left.len() {
                 right.splice(..0, left.drain(width..));
             } else {
@@ -315,7 +317,8 @@ impl<N: Number> Entries<N> {
 
     fn rank(&self, number: N, key: &[u8], rows: &Rows) -> usize {
         // A linear pass loads the cache lines in parallel, and a binary search one after another.
-        let (heads, head) = (&self.heads[..self.len], number.head());
+        let heads = &self.heads[..self.len];
+        let head = number.head();
         let start = heads.iter().filter(|it| **it < head).count();
         let equal = heads[start..].iter().take_while(|it| **it == head).count();
         let is_below = |row: &RowNumber| (N::of(head, *row, rows), rows.key(*row)) < (number, key);
@@ -325,7 +328,8 @@ impl<N: Number> Entries<N> {
     fn insert(&mut self, at: usize, number: N, row: RowNumber) {
         self.heads.copy_within(at..self.len, at + 1);
         self.rows.copy_within(at..self.len, at + 1);
-        (self.heads[at], self.rows[at]) = (number.head(), row);
+        self.heads[at] = number.head();
+        self.rows[at] = row;
         self.len += 1;
     }
 

@@ -115,7 +115,8 @@ impl Rows {
 
     /// The row numbers of either vector, in ascending order, except those in shared row groups.
     fn not_shared_with(&self, other: &Rows) -> impl Iterator<Item = RowNumber> {
-        let (common, all) = (self.len.min(other.len), self.len.max(other.len));
+        let common = self.len.min(other.len);
+        let all = self.len.max(other.len);
         let is_shared =
             move |row| row < common && Arc::ptr_eq(self.group(row).0, other.group(row).0);
         let firsts = (0..all).step_by(GROUP_ROWS).filter(move |first| !is_shared(*first));

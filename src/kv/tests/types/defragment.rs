@@ -9,17 +9,21 @@ use crate::kv::tests::snapshot::round_trip;
 /// number of the round and an element, which is short at first so that collections start packed.
 fn compare_with_twin(commands: fn(usize, &str) -> String) -> Client {
     // A clone would share its memory, and shared memory is not moved.
-    let (mut client, mut twin) = (Client::new(), Client::new());
-    let (mut cursor, mut passes) = (DefragmentCursor::default(), 0);
+    let mut client = Client::new();
+    let mut twin = Client::new();
+    let mut cursor = DefragmentCursor::default();
+    let mut passes = 0;
     let mut random = fastrand::Rng::with_seed(1);
     for round in 1..=300_usize {
         let padding = if round < 30 { 0 } else { [0, 50, 50, 1200][random.usize(..4)] };
         let lines = commands(round, &format!("e{round}{}", "x".repeat(padding)));
         assert_eq!(client.lines(&lines), twin.lines(&lines), "round {round}");
 
-        let (machine, expected) = (&mut client.server.machine, &twin.server.machine);
+        let machine = &mut client.server.machine;
+        let expected = &twin.server.machine;
         if machine.defragment(&mut cursor, [1, 1000, 30_000][random.usize(..3)]) {
-            (cursor, passes) = (DefragmentCursor::default(), passes + 1);
+            cursor = DefragmentCursor::default();
+            passes = passes + 1;
         }
         assert_eq!(machine.state_hash(), expected.state_hash(), "round {round}");
         assert_eq!(machine.memory_bytes(), expected.memory_bytes(), "round {round}");
@@ -97,7 +101,8 @@ fn a_pass_moves_the_values_of_every_type_and_encoding() {
         }
         // This replica shares no value with the events of its entries.
         client.server.machine = round_trip(&client.server.machine);
-        let (before, mut cursor) = (addresses(&client), DefragmentCursor::default());
+        let before = addresses(&client);
+        let mut cursor = DefragmentCursor::default();
         let mut has_moved = vec![false; before.len()];
         // A later step can reuse an address that an earlier step has freed.
         while !client.server.machine.defragment(&mut cursor, 1) {

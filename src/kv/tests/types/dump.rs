@@ -55,7 +55,8 @@ fn length(length: usize) -> Vec<u8> {
 fn compressed(parts: &[(&[u8], usize)]) -> Vec<u8> {
     let mut lzf = Vec::new();
     for (part, count) in parts {
-        let (distance, mut left) = (part.len() as u8 - 1, part.len() * (count - 1));
+        let distance = part.len() as u8 - 1;
+        let mut left = part.len() * (count - 1);
         lzf.extend([&[distance], *part].concat());
         while left > 0 {
             let run = if left <= 264 { left } else { (left - 9).min(264) };
@@ -160,11 +161,14 @@ fn a_payload_that_cannot_be_stored_leaves_the_old_value() {
     let mut client = Client { value_bytes_max: 5000, ..filled() };
     let mut flipped = unescape(STRING).to_vec();
     flipped[2] ^= 1;
-    let (long, short) = (|| vec![b'x'; 5001], || vec![b'x']);
+    let long = || vec![b'x'; 5001];
+    let short = || vec![b'x'];
     let last_id = rdb::StreamId { ms: 1, sequence: 0 };
     let entries = vec![rdb::StreamEntry { id: last_id, fields: vec![(short(), long())] }];
     let stream = rdb::Stream { entries, last_id, entries_added: 1, ..Default::default() };
-    let (name, consumers, pending) = (vec![0; 4097], Vec::new(), Vec::new());
+    let name = vec![0; 4097];
+    let consumers = Vec::new();
+    let pending = Vec::new();
     let groups = vec![rdb::Group { name, last_id, entries_read: None, consumers, pending }];
     let named = Value::Stream(rdb::Stream { groups, ..Default::default() });
     let mut cases = vec![
@@ -215,7 +219,8 @@ fn the_budget_stops_a_payload_that_expands_and_a_large_dump() {
 #[test]
 fn the_estimated_growth_covers_what_a_payload_expands_to() {
     for payload in [long_string(1_000_000), long_list(100_000), long_names(16_000, 127)] {
-        let (mut client, line) = (Client::new(), format!("RESTORE k 0 {}", word(&payload)));
+        let mut client = Client::new();
+        let line = format!("RESTORE k 0 {}", word(&payload));
         let estimate = Cost::of_statement(&parsed(&line)).growth.bytes_in(0);
         client.check(&line);
         let added = client.server.machine.memory_bytes();
@@ -226,7 +231,8 @@ fn the_estimated_growth_covers_what_a_payload_expands_to() {
 #[test]
 fn whatever_a_damaged_payload_restores_survives_a_snapshot_and_another_dump() {
     let payloads: Vec<_> = PAYLOADS.split_whitespace().map(unescape).take(16).collect();
-    let (mut client, mut restored) = (Client::new(), 0);
+    let mut client = Client::new();
+    let mut restored = 0;
     for seed in 0..3000 {
         let random = Random::new(seed);
         let payload = &payloads[random.below(payloads.len())];
@@ -234,7 +240,8 @@ fn whatever_a_damaged_payload_restores_survives_a_snapshot_and_another_dump() {
         let at = random.below(body.len());
         body[at] = [0, 1, 0x7f, 0xff, random.below(256) as u8][random.below(5)];
         if client.restore("k", &sealed(&body)) == "OK" {
-            let (machine, dumped) = (client.server.machine.clone(), client.dump("k"));
+            let machine = client.server.machine.clone();
+            let dumped = client.dump("k");
             assert_eq!(round_trip(&machine).state_hash(), machine.state_hash(), "seed {seed}");
             assert_eq!(client.restore("k", &dumped), "OK", "seed {seed}");
             restored += 1;

@@ -70,7 +70,8 @@ fn an_entry_tells_whether_it_is_short_and_whether_it_needs_space() {
 
 #[test]
 fn a_short_write_that_can_create_much_counts_with_that() {
-    let (small, large) = (50_000_000, u64::MAX);
+    let small = 50_000_000;
+    let large = u64::MAX;
     let most = ENTRY_CREATED_BYTES_MAX as u64;
     let cases = [
         ("COPY a b", small, small),
@@ -108,7 +109,9 @@ fn an_entry_with_more_items_than_a_client_can_send_is_rejected() {
         let count_bytes = postcard::to_vec(&count).expect("it fits");
         encoding::check(&[header, prefix, &count_bytes, &item.repeat(count)].concat().into())
     };
-    let (delete, transaction, count_query) = ([0, 1], [1, 0], [1, 10]);
+    let delete = [0, 1];
+    let transaction = [1, 0];
+    let count_query = [1, 10];
     assert!(entry(&delete, 9, &[0]).is_ok() && entry(&transaction, 9, &count_query).is_ok());
     assert!(entry(&delete, 2 * ARGUMENTS_CEILING + 1, &[0]).is_err());
     assert!(entry(&transaction, ARGUMENTS_CEILING + 1, &count_query).is_err());

@@ -56,7 +56,8 @@ impl Client {
             true => Proposal::Transaction { watches: Vec::new(), statements },
             false => Proposal::Single(parsed(lines)),
         };
-        let (machine, mut bytes) = (&mut self.server.machine, encoding::encode(&proposal, 0));
+        let machine = &mut self.server.machine;
+        let mut bytes = encoding::encode(&proposal, 0);
         let index = machine.applied_index() + 1;
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, 1);
         machine.apply_encoded(index, 0, &bytes, &mut Vec::new()).reply.expect("it is new")
@@ -66,7 +67,8 @@ impl Client {
 /// Checks that each case is refused under `budget` and changes nothing, and that the same case is
 /// executed with the default budget and at version 6.
 fn check_refused(budget: EntryBudget, setting: &str, cases: &[&str]) {
-    let (old, new) = (Client::filled(ClusterVersion::V6), Client::filled(ClusterVersion::V7));
+    let old = Client::filled(ClusterVersion::V6);
+    let new = Client::filled(ClusterVersion::V7);
     for case in cases {
         let mut client = new.with_budget(budget);
         let before = client.server.machine.databases.hash();

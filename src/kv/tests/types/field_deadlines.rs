@@ -63,7 +63,8 @@ impl Client {
 
     /// Whether a linearizable read must wait for an entry.
     fn must_wait(&mut self, line: &str, now_ms: u64, correction_index: u64) -> bool {
-        let (statement, clock) = (self.statement(line), ReadClock { now_ms, correction_index });
+        let statement = self.statement(line);
+        let clock = ReadClock { now_ms, correction_index };
         matches!(self.server.machine.read(statement, clock, usize::MAX), ReadResult::TooOld(_))
     }
 
@@ -342,7 +343,8 @@ fn copies_have_the_deadlines_and_not_the_expired_fields() {
 
 #[test]
 fn an_export_leaves_out_what_has_expired() {
-    let (client, mut verifier) = (Client::with_backlog(), Verifier::new(true));
+    let client = Client::with_backlog();
+    let mut verifier = Verifier::new(true);
     let items = items(&client.server.machine);
     let records = items.iter().flat_map(|it| verifier.item(it).expect("a valid item"));
     let hashes = records.filter(|it| it.key == b"h" || it.key == b"gone").map(|it| it.value);

@@ -82,7 +82,8 @@ fn words(line: &str) -> Vec<Bytes> {
 
 /// A command line as a server parses it.
 pub(super) fn parsed(line: &str) -> Statement {
-    let (words, cluster_version) = (words(line), ClusterVersion::LATEST);
+    let words = words(line);
+    let cluster_version = ClusterVersion::LATEST;
     let limits = ParseLimits { key_bytes: 1 << 16, value_bytes: 1 << 24, cluster_version };
     let action = match commands::find(&words[0]) {
         Some(row) => commands::parse(row, limits, &words[1..]).expect("the syntax is valid"),
@@ -226,7 +227,8 @@ fn the_texts_of_scripts_stay_within_the_reserve_and_eval_still_runs() {
 fn the_once_table_of_a_full_store_evicts_instead_of_growing() {
     let mut store = FullStore::new();
     for number in 0..100 {
-        let (client, statement) = (format!("{number:0>1000}").into(), parsed("DEL none"));
+        let client = format!("{number:0>1000}").into();
+        let statement = parsed("DEL none");
         assert_eq!(store.propose(Proposal::Once { client, sequence: 1, statement }), ":0");
     }
     let clients = store.client.server.machine.once.clients().count() as u64;
@@ -275,7 +277,8 @@ fn a_refused_move_changes_nothing_and_succeeds_once_space_is_freed() {
 
 #[test]
 fn a_draining_entry_has_its_write() {
-    let (proposal, limit) = (Proposal::Single(parsed("RENAME a b")), FullStore::new().limit);
+    let proposal = Proposal::Single(parsed("RENAME a b"));
+    let limit = FullStore::new().limit;
     for revision in [0, 300] {
         let bytes = encoding::encode_annotated(&proposal, revision, &draining(limit));
         assert_eq!(encoding::decode_untagged(&bytes), Some(proposal.clone()));

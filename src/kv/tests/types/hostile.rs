@@ -83,7 +83,9 @@ fn with_chosen_phrases(spec: &Spec, random: &Random) -> String {
 
 /// Arguments that follow the usage, but for a few.
 pub(super) fn arguments(spec: &Spec, random: &Random) -> Vec<Bytes> {
-    let (mut words, mut is_skipped, mut depth) = (Vec::new(), false, 0);
+    let mut words = Vec::new();
+    let mut is_skipped = false;
+    let mut depth = 0;
     let is_geo = spec.section == Section::Geo;
     let has_phrases = is_geo || spec.usage.contains("numfields");
     let usage = if has_phrases { &with_chosen_phrases(spec, random) } else { spec.usage };
@@ -147,7 +149,9 @@ fn describe(machine: &StateMachine, key: &[u8]) -> Option<(u64, Option<u64>, Vec
 fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
     let allowance = || if random.below(6) == 0 { random.below(40) } else { 20_000 };
     let budget = Budget::new(allowance(), allowance(), allowance());
-    let (mut after, mut events, index) = (start.clone(), Vec::new(), start.applied_index() + 1);
+    let mut after = start.clone();
+    let mut events = Vec::new();
+    let index = start.applied_index() + 1;
     let mut entry = after.advance_to(index, start.clock_ms(), 0, &mut events);
     let before = after.clone();
     let outcome = call.execute(&mut after.databases, Database::FIRST, &mut entry, &budget, random);
@@ -159,7 +163,8 @@ fn check_rules(start: &StateMachine, call: &Call, random: &Random) -> bool {
     assert!(!has_changed || call.writes(), "a read changes the state");
     let keys = KEYS.split(' ').chain(STREAM_KEYS.split(' ')).map(Bytes::from);
     for key in keys.chain(call.arguments().iter().cloned()).filter(|_| has_changed) {
-        let (old, new) = (describe(&before, &key), describe(&after, &key));
+        let old = describe(&before, &key);
+        let new = describe(&after, &key);
         if old != new && !call.spec().keys.listed().is_empty() {
             let is_written = |access: KeyAccess| !access.is_given_by(true, false);
             let is_named = call.keys().any(|(named, access)| *named == key && is_written(access));

@@ -53,7 +53,8 @@ fn the_counts_are_those_of_redis_in_both_encodings() {
 
 #[test]
 fn a_corrupt_value_is_refused_and_nothing_changes() {
-    let (invalid, corrupt) = ("-WRONGTYPE Key is not a valid", "-INVALIDOBJ");
+    let invalid = "-WRONGTYPE Key is not a valid";
+    let corrupt = "-INVALIDOBJ";
     let mut client = Client::new();
     client.check("PFADD good a");
     for (value, error) in [

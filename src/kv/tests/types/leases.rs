@@ -259,7 +259,8 @@ fn a_lock_from_a_backup_or_another_database_gets_a_new_token() {
 #[test]
 fn an_exported_key_expires_when_its_lease_would_end() {
     let leader = Leader::after("LEASE GRANT 1000; SET a 1 LEASE 2; SET b 2");
-    let (mut verifier, items) = (Verifier::new(true), items(&leader.client.server.machine));
+    let mut verifier = Verifier::new(true);
+    let items = items(&leader.client.server.machine);
     let records = items.iter().flat_map(|item| verifier.item(item).expect("it is valid"));
     assert_eq!(records.map(|it| it.expires_at_ms).collect::<Vec<_>>(), [Some(1001), None]);
     assert!(verifier.finish().is_ok());
@@ -276,7 +277,8 @@ fn local_read(database: Database, line: &str) -> Statement {
 #[test]
 fn reads_report_holders_and_waiters_in_the_selected_database_even_if_deferred() {
     for work_max in [None, Some(1)] {
-        let (mut leader, other) = (Leader::after(CONTENDED), Database::new(1).expect("it exists"));
+        let mut leader = Leader::after(CONTENDED);
+        let other = Database::new(1).expect("it exists");
         leader.client.check("SELECT 1 \n SETLEASED b v LEASE 2 \n SETLEASED a v LEASE 2");
         leader.client.server.machine.query_work_max = work_max;
         let mut read =

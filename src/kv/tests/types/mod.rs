@@ -137,7 +137,8 @@ impl Client {
     }
 
     fn action(&self, words: &[Bytes]) -> Action {
-        let (name, arguments) = (&words[0][..], &words[1..]);
+        let name = &words[0][..];
+        let arguments = &words[1..];
         let key = || arguments[0].clone();
         let set = |expiry| Command::Set {
             key: key(),

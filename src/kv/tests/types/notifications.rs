@@ -145,7 +145,8 @@ fn a_transaction_publishes_every_step_unless_it_is_rolled_back() {
 
 #[test]
 fn the_setting_is_replicated_state_from_version_6() {
-    let (mut on, off) = (Client::notifying("E$"), Client::notifying(""));
+    let mut on = Client::notifying("E$");
+    let off = Client::notifying("");
     assert_ne!(on.server.machine.state_hash(), off.server.machine.state_hash());
     on.server.machine = round_trip(&on.server.machine);
     on.check_events("SET k v => set:k");

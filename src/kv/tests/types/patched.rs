@@ -25,7 +25,8 @@ pub(super) fn is_patched(client: &Client, key: &[u8]) -> bool {
 fn random_line(random: &mut fastrand::Rng) -> String {
     let (key, other) = if random.bool() { ("a", "b") } else { ("b", "a") };
     let [at, end] = [(); 2].map(|()| random.usize(..40_000));
-    let (bit, text) = (8 * at + random.usize(..8), "x7".repeat(random.usize(1..300)));
+    let bit = 8 * at + random.usize(..8);
+    let text = "x7".repeat(random.usize(1..300));
     match random.usize(..30) {
         0..4 => format!("APPEND {key} {text}"),
         4..8 => format!("SETRANGE {key} {at} {text}"),
@@ -51,8 +52,8 @@ fn random_line(random: &mut fastrand::Rng) -> String {
 fn patched_strings_give_the_replies_of_copied_ones_and_survive_a_snapshot() {
     for seed in 0..20 {
         let mut random = fastrand::Rng::with_seed(seed);
-        let (mut new, mut old) =
-            (Client::new(), Client { server: Server::at(ClusterVersion::V1), ..Client::new() });
+        let mut new = Client::new();
+        let mut old = Client { server: Server::at(ClusterVersion::V1), ..Client::new() };
         old.control(&Control::RaiseVersion(ClusterVersion::V6));
         let mut patched = 0;
         for _ in 0..20 {
@@ -61,7 +62,8 @@ fn patched_strings_give_the_replies_of_copied_ones_and_survive_a_snapshot() {
             assert!(!is_patched(&old, b"a"), "version 6 must keep its state hash");
             patched += usize::from(is_patched(&new, b"a"));
 
-            let (machine, restored) = (&new.server.machine, round_trip(&new.server.machine));
+            let machine = &new.server.machine;
+            let restored = round_trip(&new.server.machine);
             assert_eq!(machine.state_hash(), restored.recomputed_hash(), "seed {seed}");
             assert!(*machine == restored, "seed {seed}");
         }

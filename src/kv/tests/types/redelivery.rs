@@ -10,7 +10,8 @@ impl Client {
         let confirmed = confirmed.to_vec();
         let annotations = Annotations { hold: Some(number), confirmed, ..Annotations::default() };
         let mut bytes = encoding::encode_annotated(&proposal, 0, &annotations);
-        let (machine, now_ms) = (&mut self.server.machine, self.server.now_ms);
+        let machine = &mut self.server.machine;
+        let now_ms = self.server.now_ms;
         let index = machine.applied_index() + 1;
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, 1);
         let applied = machine.apply_encoded(index, now_ms, &bytes, &mut self.events);
@@ -45,7 +46,8 @@ fn every_pop_has_its_usual_reply_and_is_undone_once() {
         BLPOP no q 0, BRPOP q 0, BLMPOP 0 1 q LEFT COUNT 2, ZPOPMIN z, ZPOPMAX z 2, \
         ZMPOP 1 z MAX COUNT 9, BZPOPMIN z 0, BZPOPMAX z 0, BZMPOP 0 1 z MIN, LPOP z";
     for line in pops.split(", ") {
-        let (mut client, mut plain) = (filled(), filled());
+        let mut client = filled();
+        let mut plain = filled();
         for number in 1..=2 {
             assert_eq!(client.pop(number, line), plain.run(line));
         }
@@ -161,8 +163,8 @@ fn a_transaction_holds_its_own_pops_but_not_those_of_its_scripts() {
     let mut client = filled();
     let call = ScriptCall::of_text("return redis.call('RPOP', 'q')".into(), vec![], vec![]);
     let action = Action::Script(ScriptAction::Run(Box::new(call)));
-    let (script, pop) =
-        (Statement { database: client.database, action }, client.statement_of("LPOP q"));
+    let script = Statement { database: client.database, action };
+    let pop = client.statement_of("LPOP q");
     let statements = vec![pop.clone(), script, pop];
     assert_eq!(
         client.hold(1, &[], Proposal::Transaction { watches: vec![], statements }),

@@ -46,7 +46,8 @@ fn scripts() -> Vec<String> {
 
 /// Prints the outcome, the steps and the state hash after each script.
 fn be_replica(history: &str) {
-    let (mut client, mut ballast) = (Client::new(), Vec::new());
+    let mut client = Client::new();
+    let mut ballast = Vec::new();
     for (index, text) in scripts().iter().enumerate() {
         match history {
             // Like a server that has just been restarted.
@@ -64,7 +65,8 @@ fn be_replica(history: &str) {
         let statement = Statement { database: Database::FIRST, action };
         let outcome = render(&client.propose(Proposal::Single(statement)));
         assert!(!outcome.contains("compiling"), "{text}: {outcome}");
-        let (steps, hash) = (measure(text).1, client.server.machine.state_hash());
+        let steps = measure(text).1;
+        let hash = client.server.machine.state_hash();
         println!("\nscript {index}: {steps} steps, hash {hash:x}, {outcome:?}");
     }
 }

@@ -189,7 +189,8 @@ fn a_script_sees_what_a_client_would_and_nothing_that_differs_between_servers() 
 
 #[test]
 fn an_eval_without_its_text_outlives_a_flush_and_is_then_refused_whole() {
-    let (mut client, increment) = (Client::new(), lines("INCR n"));
+    let mut client = Client::new();
+    let increment = lines("INCR n");
     let omitted = from(ScriptSource::Omitted, increment.clone());
     let by_digest = from(ScriptSource::Table, increment.clone());
     assert_eq!(client.call(increment.clone()), ":1");
@@ -228,7 +229,8 @@ fn at_version_6_only_scripts_from_eval_are_evicted_and_the_least_recently_used_f
 
 #[test]
 fn from_version_7_a_loaded_script_displaces_the_least_recently_used() {
-    let (mut table, version) = (ScriptTable::default(), ClusterVersion::V7);
+    let mut table = ScriptTable::default();
+    let version = ClusterVersion::V7;
     let digest = |number: usize| std::array::from_fn(|at| (number >> (8 * at.min(7))) as u8);
     let load = |table: &mut ScriptTable, number, now_ms| {
         assert!(table.add_loaded(digest(number), "text".into(), now_ms, version));
@@ -314,7 +316,8 @@ fn below_version_6_a_script_changes_nothing() {
 fn a_script_sees_the_redis_version_of_its_entry() {
     let text = "local info = redis.call('INFO'):match('redis_version:(%S+)')
         return {redis.REDIS_VERSION, redis.REDIS_VERSION_NUM, info}";
-    let (old, new) = ("[7.2.0 :459264 7.2.0]", "[7.4.0 :459776 7.4.0]");
+    let old = "[7.2.0 :459264 7.2.0]";
+    let new = "[7.4.0 :459776 7.4.0]";
     for (version, expected) in [(8, old), (9, new), (8, old), (7, old), (9, new)] {
         let server = Server::raised_to(ClusterVersion(version));
         assert_eq!(Client { server, ..Client::new() }.call(eval(text)), expected);

@@ -51,7 +51,9 @@ fn sets_are_combined_and_stored() {
 fn a_slow_read_skips_repeated_keys_but_an_entry_pays_for_them() {
     let mut client = Client::new();
     client.check("SADD a 1 2 3 4\nSADD b 3 4 5");
-    let (repetitions, work, bytes) = (100, 150, 1 << 20);
+    let repetitions = 100;
+    let work = 150;
+    let bytes = 1 << 20;
     for (command, result) in [
         ("SUNION a", "Set[1 2 3 4 5]"),
         ("SINTER a", "Set[3 4]"),

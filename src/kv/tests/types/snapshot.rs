@@ -23,7 +23,8 @@ fn once(client: &mut Client, sequence: u64, line: &str) -> Reply {
 
 /// A state with every form of collection, several databases, and every kind of cached reply.
 fn populated() -> Client {
-    let (mut client, long) = (Client::new(), "x".repeat(65));
+    let mut client = Client::new();
+    let long = "x".repeat(65);
     client.check(&format!(
         "RPUSH list a b c d e f
         HSET hash b 1 a 2
@@ -140,7 +141,8 @@ fn assert_refused(machine: &StateMachine, middle: Vec<Record<'_>>, what: &'stati
 fn crafted_collections_are_refused() {
     use Element::{Field, Plain, Scored};
     let machine = Client::new().server.machine;
-    let (unordered, twice) = ("elements are not in order", "a collection has a name twice");
+    let unordered = "elements are not in order";
+    let twice = "a collection has a name twice";
     let too_large = "a packed collection is too large";
     let names: Vec<String> = (0..129).map(|number| number.to_string()).collect();
     let many: Vec<_> = names.iter().map(|name| Plain(name.as_bytes())).collect();

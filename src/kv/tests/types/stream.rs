@@ -176,7 +176,9 @@ fn a_consumer_is_seen_at_each_attempt_and_is_active_only_when_it_gets_an_entry()
 
 #[test]
 fn a_lag_that_is_known_is_the_number_of_entries_left_to_read() {
-    let (mut client, random, mut known) = (with_entries(0), Random::new(1), 0);
+    let mut client = with_entries(0);
+    let random = Random::new(1);
+    let mut known = 0;
     for ms in 1..2000_usize {
         let line = match random.below(16) {
             0 => format!("XTRIM s MAXLEN {}", random.below(4)),
@@ -234,7 +236,8 @@ fn a_large_group_is_freed_outside_the_applier() {
 
 #[test]
 fn an_approximate_trim_removes_the_same_blocks_after_a_snapshot() {
-    let (mut original, long) = (with_entries(350), "x".repeat(3000));
+    let mut original = with_entries(350);
+    let long = "x".repeat(3000);
     original.check("XDEL s 1 2 3 150 349 350\nXTRIM s MINID 11 => :7");
     (0..20).for_each(|_| _ = original.run(&format!("XADD long 1-* a {long}")));
     assert!(items(&original.server.machine).iter().all(|it| it.len() <= SNAPSHOT_ITEM_BYTES));
@@ -255,7 +258,8 @@ fn an_approximate_trim_removes_the_same_blocks_after_a_snapshot() {
 
 #[test]
 fn ranges_agree_with_a_set_of_ids_across_blocks() {
-    let (mut client, random) = (with_entries(320), Random::new(1));
+    let mut client = with_entries(320);
+    let random = Random::new(1);
     let mut model: BTreeSet<usize> = (1..=320).collect();
     let list = |ids: &mut dyn Iterator<Item = &usize>| {
         format!(
@@ -268,7 +272,8 @@ fn ranges_agree_with_a_set_of_ids_across_blocks() {
         let ids: String = (first..first + 12).map(|ms| format!(" {ms}")).collect();
         let deleted = (first..first + 12).filter(|ms| model.remove(ms)).count();
         assert_eq!(client.run(&format!("XDEL s{ids}")), format!(":{deleted}"));
-        let (first, last) = (random.below(330), random.below(330));
+        let first = random.below(330);
+        let last = random.below(330);
         let mut ids = model.range(first..).filter(|ms| **ms <= last);
         let found = client.run(&format!("XREVRANGE s {last} {first} COUNT 3"));
         assert_eq!(found, list(&mut ids.clone().rev()), "{first} to {last}");

@@ -18,7 +18,8 @@ impl Client {
         let mut words: Vec<Bytes> = line.split_whitespace().map(word).collect();
         let database = parse_integer(&words[0]).and_then(Database::new);
         words.drain(..usize::from(database.is_some()));
-        let (key, other) = (|| words[1].clone(), || words[2].clone());
+        let key = || words[1].clone();
+        let other = || words[2].clone();
         let action = match (&words[0][..], words.len()) {
             (b"COPY", 3) => {
                 Action::Command(Command::Copy { key: key(), new_key: other(), replace: true })
@@ -105,7 +106,8 @@ fn a_carried_statement_in_the_log_is_not_executed() {
     let from = postcard::serialize_with_flavor(&client.statement("SPOP k"), vec![0xff])
         .expect("it fits")
         .into();
-    let (to, limit) = (Some(Bytes::default()), RangeLimit::First(0));
+    let to = Some(Bytes::default());
+    let limit = RangeLimit::First(0);
     let action = Action::Query(Query::Range { from, to, limit });
     let statements = vec![Statement { database: Database::FIRST, action }];
     let outcome = client.propose(Proposal::Transaction { watches: Vec::new(), statements });
@@ -145,7 +147,8 @@ fn a_transaction_over_its_budget_executes_nothing() {
     full.each("RPUSH list MIB; SET string MIB; SET kept v");
     full.events.clear();
     for (lines, verb) in cases {
-        let (mut client, mut idle) = (full.clone(), full.clone());
+        let mut client = full.clone();
+        let mut idle = full.clone();
         let outcome = client.exec(&format!("DEL kept; 7 SADD other a; {lines}"));
         let text = outcome.as_coded_error().map(|_| render(&outcome));
         let expected = format!("-TOOBIG the transaction would {verb} more than");

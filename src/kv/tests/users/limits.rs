@@ -35,7 +35,8 @@ fn one_user_is_bounded() {
 
 /// Creates users until that fails, and checks what a full table must still allow.
 fn fill(text: &str) -> (usize, UsersError) {
-    let (mut users, rules) = (Users::default(), rules(text));
+    let mut users = Users::default();
+    let rules = rules(text);
     let create =
         |number: u64| UserChange::Set { name: number.to_string().into(), rules: rules.clone() };
     let error = (1..).find_map(|index| users.apply(index, create(index)).err()).expect("a limit");

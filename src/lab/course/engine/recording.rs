@@ -69,7 +69,9 @@ impl Recording<'_> {
         let mut steps = vec![step(0, array(&self.start), Vec::new())];
         for (number, scene) in (1..).zip(scenes) {
             let event = |topic, text: &str| {
-                let (id, topic, text) = (scene.server.0, quote(topic), quote(text));
+                let id = scene.server.0;
+                let topic = quote(topic);
+                let text = quote(text);
                 object! { server: id, topic: topic, text: text, tag: "null", section: "null" }
             };
             let mut events = vec![event(scene.topic, &scene.sentence)];

@@ -102,7 +102,8 @@ impl Scheduler {
     ) -> Result<(), C::Violation> {
         for number in 1..=steps {
             let (server, action) = self.choose(cluster);
-            let (sent_before, before) = (cluster.network().len(), cluster.growth(server));
+            let sent_before = cluster.network().len();
+            let before = cluster.growth(server);
             cluster.step(Step { number, server, action })?;
             let sent = sent_before..cluster.network().len();
             self.in_flight.extend(sent.filter(|_| !self.rng.percent(self.loss)));
@@ -156,7 +157,8 @@ impl Scheduler {
     /// Draws steps until one makes sense.
     fn choose(&mut self, cluster: &impl Simulated) -> (ServerId, Action) {
         loop {
-            let (id, other) = (self.any_server(), self.any_server());
+            let id = self.any_server();
+            let other = self.any_server();
             if let Some(position) = cluster.urgent_packet(id) {
                 return cluster.network()[position].receive();
             }

@@ -73,7 +73,8 @@ impl Shrinker<'_> {
             let (executed, needed) = (self.run)(size, steps);
             self.budget = self.budget.saturating_sub(executed.max(ATTEMPT_STEPS_MIN));
             if let Some(steps) = needed {
-                (self.size, self.steps) = (size, steps);
+                self.size = size;
+                self.steps = steps;
             }
         }
     }

@@ -30,8 +30,10 @@ impl Function {
     /// The inverse of `to_line`.
     pub fn from_line(line: &str) -> Option<Function> {
         let mut fields = line.split('\t').map(str::to_owned);
-        let (name, file) = (fields.next()?, fields.next()?);
-        let (citation, rule) = (fields.next()?, fields.next()?);
+        let name = fields.next()?;
+        let file = fields.next()?;
+        let citation = fields.next()?;
+        let rule = fields.next()?;
         let properties = [fields.next()?].into_iter().chain(fields).collect();
         Some(Function { name, file, citation, rule, properties })
     }

@@ -203,7 +203,9 @@ fn run_stages(
 impl<'a> Submission<'a> {
     /// A copy without functions to write.
     pub(crate) fn new(directory: &'a Path, command: &'a str) -> Result<Self, CourseError> {
-        let (functions, parts, source_hash) = (vec![], vec![], cargo::source_hash(directory)?);
+        let functions = vec![];
+        let parts = vec![];
+        let source_hash = cargo::source_hash(directory)?;
         Ok(Submission { directory, is_debug: false, functions, parts, command, source_hash })
     }
 

@@ -77,7 +77,8 @@ impl Program<'_> {
     /// `None` if the program had to be killed.
     fn wait(&self, arguments: &[&str], stderr: &File) -> io::Result<Option<ExitStatus>> {
         // Not every system has a limit on the address space, so a failed `ulimit` is ignored.
-        let (seconds, kibibytes) = (self.seconds_max, GRADER_MEMORY_BYTES_MAX >> 10);
+        let seconds = self.seconds_max;
+        let kibibytes = GRADER_MEMORY_BYTES_MAX >> 10;
         let blocks = GRADER_FILE_BYTES_MAX / 512;
         let limits = format!(
             "ulimit -c 0; ulimit -S -t {seconds}; ulimit -f {blocks}; ulimit -v {kibibytes}"
@@ -137,7 +138,8 @@ pub(super) fn run_all(
     is_parallel: bool,
     run: &(dyn Fn(u64) -> Result<Outcome, CourseError> + Sync),
 ) -> Result<(Vec<(u64, Outcome)>, u64), CourseError> {
-    let (jobs, is_over) = (Mutex::new(0..count), AtomicBool::new(false));
+    let jobs = Mutex::new(0..count);
+    let is_over = AtomicBool::new(false);
     let passed = AtomicU64::new(0);
     let next = || jobs.lock().ok().filter(|_| !is_over.load(Ordering::Relaxed))?.next();
     let work = || {

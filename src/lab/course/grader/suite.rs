@@ -205,7 +205,8 @@ impl Results<'_> {
     }
 
     pub(super) fn summarize(&self, report: &mut Report) {
-        let (waiting, failed) = (self.waiting.len(), self.failed.len());
+        let waiting = self.waiting.len();
+        let failed = self.failed.len();
         let total = self.names.len();
         let not_run = total - self.passed as usize - waiting - failed;
         let mut line = format!("{}: {} of {total} pass", self.suite.title, self.passed);

@@ -45,7 +45,8 @@ pub fn next_write(history: &mut History, stage: Stage, seed: u64, id: u64) -> Re
         [.., last] if history.replies.get(&last) != Some(&true) || rng.percent(35) => last,
         _ => {
             sent.push(id);
-            let (key, value) = ("x".into(), format!("+{id}"));
+            let key = "x".into();
+            let value = format!("+{id}");
             return Request::Append { id, key, value, client, serial: sent.len() };
         }
     };

@@ -131,7 +131,9 @@ pub struct Cluster<'a, 'b> {
 impl<'a, 'b> Cluster<'a, 'b> {
     pub fn new(pool: &'a mut Pool<'b>, mode: Mode, stage: Stage, seed: u64, size: u32) -> Self {
         let servers = (1..=size).map(|id| (ServerId(id), Server::default())).collect();
-        let (network, history, trace) = Default::default();
+        let network = Default::default();
+        let history = Default::default();
+        let trace = Default::default();
         Cluster { pool, mode, stage, seed, servers, network, delivered: 0, history, trace, now: 0 }
     }
 
@@ -170,7 +172,8 @@ impl<'a, 'b> Cluster<'a, 'b> {
 
     /// Executes a step and checks it. A step that is impossible in this state is skipped.
     pub fn execute(&mut self, step: Step) -> Check {
-        let (id, received) = (step.server, step.find_packet(&self.network));
+        let id = step.server;
+        let received = step.find_packet(&self.network);
         let Some(event) = self.begin(step, received) else { return Ok(()) };
         self.now = step.number;
         let look = |it: &Self| (it.servers[&id].role, it.servers[&id].term, it.network.len());
@@ -181,7 +184,9 @@ impl<'a, 'b> Cluster<'a, 'b> {
             Action::Timeout => SCRATCH_TIMEOUT_TICKS_MAX,
             _ => 1,
         };
-        let (mut rng, mut count, mut result) = (self.rng(id), 0, Ok(()));
+        let mut rng = self.rng(id);
+        let mut count = 0;
+        let mut result = Ok(());
         while count < count_max && result.is_ok() && look(self) == before {
             result = self.exchange(id, &event, &mut rng).and_then(|it| self.perform(id, it));
             count += 1;
@@ -199,7 +204,8 @@ impl<'a, 'b> Cluster<'a, 'b> {
             let state = replay::picture(id, &self.servers[&id], self.servers.len() as u32);
             let sent =
                 self.network[sent_from..].iter().map(|it| it.with(replay::label(&it.message)));
-            let (topic, sent) = (replay::topic(step, self.servers[&id].role), sent.collect());
+            let topic = replay::topic(step, self.servers[&id].role);
+            let sent = sent.collect();
             self.trace.scenes.push(Scene { server: id, topic, sentence, state, received, sent });
         }
         result
@@ -207,7 +213,8 @@ impl<'a, 'b> Cluster<'a, 'b> {
 
     /// Does what happens outside the program, and returns the event that the program gets.
     fn begin(&mut self, step: Step, received: Option<usize>) -> Option<Event> {
-        let (size, id) = (self.servers.len() as u32, step.number.into());
+        let size = self.servers.len() as u32;
+        let id = step.number.into();
         let server = self.servers.get_mut(&step.server)?;
         server.has_just_started = step.action == Action::Restart;
         Some(match step.action {
@@ -244,7 +251,8 @@ impl<'a, 'b> Cluster<'a, 'b> {
                 (server.writes, server.replaced, server.applied) = Default::default();
                 server.restored_at = None;
                 server.state = server.durable.clone();
-                let (disk, picture) = (server.disk.clone(), self.mode == Mode::Record);
+                let disk = server.disk.clone();
+                let picture = self.mode == Mode::Record;
                 Event::Start { id: step.server, servers: (1..=size).collect(), disk, picture }
             }
             Action::Propose => {
@@ -260,12 +268,14 @@ impl<'a, 'b> Cluster<'a, 'b> {
     fn exchange(&mut self, id: ServerId, event: &Event, rng: &mut Rng) -> Check<Answer> {
         let Pool { program, echo, processes } = self.pool;
         let mut process = processes.remove(&id).map_or_else(|| program.spawn(*echo), Ok)?;
-        let (seq, random) = (self.trace.exchanges.len() + 1, rng.below(RANDOM_BOUND));
+        let seq = self.trace.exchanges.len() + 1;
+        let random = rng.below(RANDOM_BOUND);
         let (answer, exchange) = process.exchange(&Input { seq, random, event })?;
         processes.insert(id, process);
         self.trace.answer_bytes += exchange.answer.len();
         self.trace.exchanges.push(exchange);
-        let (bytes, messages) = (self.trace.answer_bytes, self.network.len());
+        let bytes = self.trace.answer_bytes;
+        let messages = self.network.len();
         if bytes > SCRATCH_RUN_BYTES_MAX || messages > SCRATCH_RUN_MESSAGES_MAX {
             let detail = "the answers of one run exceed 32 MiB or 100,000 messages";
             return Err(Violation::new(VALID_ANSWER, detail.into()));
@@ -282,9 +292,11 @@ impl<'a, 'b> Cluster<'a, 'b> {
             self.trace.effects.extend(replay::effects(server, &old, &answer));
         }
         if answer.term != server.term {
-            (server.proposals, server.commits) = (0, 0);
+            server.proposals = 0;
+            server.commits = 0;
         }
-        (server.role, server.term) = (answer.role, answer.term);
+        server.role = answer.role;
+        server.term = answer.term;
         if let Some(records) = answer.write.take().filter(|it| !it.is_empty()) {
             let replaces = answer.replace == Some(true);
             self.trace.writes.insert(self.now, replaces);
@@ -298,7 +310,8 @@ impl<'a, 'b> Cluster<'a, 'b> {
         for (position, Outgoing { to, message }) in
             (0..).zip(answer.send.take().unwrap_or_default())
         {
-            let (kind, serial) = (replay::kind(&message), (self.now, position));
+            let kind = replay::kind(&message);
+            let serial = (self.now, position);
             self.trace.cost.messages += 1;
             self.trace.cost.bytes += message.to_string().len();
             self.network.push(Packet { from: id, to, kind, serial, message });

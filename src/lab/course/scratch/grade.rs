@@ -57,7 +57,8 @@ impl Runs {
         self.possible_deviations += possible.len();
         for (number, deviation) in (1usize..).zip(possible).filter(|_| base.result.is_ok()) {
             if grading.is_thorough && number.is_multiple_of(PROGRESS_INTERVAL) {
-                let (name, count) = (stage.name(), possible.len());
+                let name = stage.name();
+                let count = possible.len();
                 let _ = writeln!(
                     io::stderr(),
                     "{name:<12} seed {seed}: {number} of {count} deviations"
@@ -78,7 +79,9 @@ impl Runs {
 /// Prints the report, and returns whether all chosen stages have passed.
 pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
     let pool = |echo| Pool { program: grading.program, echo, processes: Default::default() };
-    let (mut verdicts, mut score, mut quiet) = (Vec::new(), 0, pool(Echo::Nothing));
+    let mut verdicts = Vec::new();
+    let mut score = 0;
+    let mut quiet = pool(Echo::Nothing);
     for &stage in &grading.stages {
         let name = stage.name();
         let mut runs = Runs::default();
@@ -88,7 +91,8 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
             outcome = runs.add_seed(grading, &mut quiet, stage, outcome.seed + 1);
         }
         let Runs { costs, deviations, possible_deviations } = runs;
-        let (seed, has_passed) = (outcome.seed, outcome.result.is_ok());
+        let seed = outcome.seed;
+        let has_passed = outcome.result.is_ok();
         // Later stages mostly fail for the same reason as the first.
         let is_first_failure = !has_passed && score == verdicts.len();
         let violation = outcome.result.as_ref().err();
@@ -128,7 +132,8 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
             explain(grading, outcome, output)?;
         }
     }
-    let (count, has_passed) = (verdicts.len(), score == verdicts.len());
+    let count = verdicts.len();
+    let has_passed = score == verdicts.len();
     if grading.is_json {
         let scores =
             json!({ "passed": has_passed, "score": score, "score_max": count, "stages": verdicts });
@@ -166,12 +171,16 @@ fn explain(grading: &Grading, mut outcome: Outcome, output: &mut dyn Write) -> i
         detail += &format!("\nThe {name}: {text}.");
     }
     writeln!(output, "\n  {}\n", detail.replace('\n', "\n  "))?;
-    let (seed, size, scenes) = (outcome.seed, outcome.size, &outcome.trace.scenes);
-    let (stage, mistake) = (outcome.stage.name(), outcome.trace.mistake.as_ref());
+    let seed = outcome.seed;
+    let size = outcome.size;
+    let scenes = &outcome.trace.scenes;
+    let stage = outcome.stage.name();
+    let mistake = outcome.trace.mistake.as_ref();
     print_steps(&outcome.trace, output)?;
     if !scenes.is_empty() {
         let blank = |id| replay::picture(ServerId(id), &Server::default(), size);
-        let (start, detail) = ((1..=size).map(blank).collect(), &detail);
+        let start = (1..=size).map(blank).collect();
+        let detail = &detail;
         let recording =
             Recording { seed, start, scenes, property, detail, location: None, mistake };
         // No text may end the script element.
@@ -199,7 +208,8 @@ fn sent_packets(scenes: &[Scene]) -> Vec<(usize, &Packet<Label>)> {
 /// It may be long before the steps that the report shows.
 fn lost_messages(scenes: &[Scene], count: usize, server: ServerId) -> String {
     let received = BTreeSet::from_iter(scenes.iter().filter_map(|it| it.received));
-    let (mut lines, mut types) = (Vec::new(), BTreeSet::new());
+    let mut lines = Vec::new();
+    let mut types = BTreeSet::new();
     for (position, (step, packet)) in sent_packets(&scenes[..count]).into_iter().enumerate().rev() {
         let Packet { from, to, kind, .. } = packet;
         if [from, to].contains(&&server)

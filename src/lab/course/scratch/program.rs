@@ -86,7 +86,8 @@ impl Program {
     }
 
     fn try_spawn(&self, echo: Echo) -> io::Result<Process> {
-        let ((input, stdin), (output, stdout)) = (UnixStream::pair()?, UnixStream::pair()?);
+        let (input, stdin) = UnixStream::pair()?;
+        let (output, stdout) = UnixStream::pair()?;
         input.set_write_timeout(Some(SCRATCH_ANSWER_TIMEOUT))?;
         output.set_read_timeout(Some(SCRATCH_ANSWER_TIMEOUT))?;
         let watchdog = shell("read _; kill -9 0").stdin(Stdio::piped()).process_group(0).spawn()?;
@@ -107,7 +108,8 @@ impl Program {
         if let Some(stderr) = child.stderr.take() {
             thread::Builder::new().spawn(move || sender.send(tail(stderr)))?;
         }
-        let (output, name) = (BufReader::new(output), String::new());
+        let output = BufReader::new(output);
+        let name = String::new();
         Ok(Process { child, watchdog, input, output, stderr_tail, echo, size: 0, name })
     }
 }
@@ -116,7 +118,8 @@ impl Process {
     /// Sends one event, and waits for its answer. After an error, the process is unusable.
     pub fn exchange(&mut self, input: &Input) -> Check<(Answer, Exchange)> {
         if let Event::Start { id, servers, .. } = input.event {
-            (self.name, self.size) = (id.to_string(), servers.len() as u32);
+            self.name = id.to_string();
+            self.size = servers.len() as u32;
         }
         let event = serde_json::to_string(input).expect("an event is JSON") + "\n";
         self.show('>', &event);
@@ -189,7 +192,8 @@ fn shell(script: &str) -> Command {
 }
 
 fn tail(mut stream: impl Read) -> String {
-    let (mut tail, mut buffer) = (Vec::new(), [0; 4096]);
+    let mut tail = Vec::new();
+    let mut buffer = [0; 4096];
     while let Ok(count @ 1..) = stream.read(&mut buffer) {
         tail.extend(&buffer[..count]);
         tail.drain(..tail.len().saturating_sub(SCRATCH_SHOWN_BYTES_MAX));

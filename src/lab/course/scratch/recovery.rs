@@ -65,7 +65,8 @@ impl Cluster<'_, '_> {
     }
 
     pub fn check_liveness(&mut self, plan: Plan) -> Check {
-        let (steps, condensed) = (self.trace.steps.len(), self.trace.condensed.len());
+        let steps = self.trace.steps.len();
+        let condensed = self.trace.condensed.len();
         let scenes = self.trace.scenes.len();
         self.trace.recovery = Recovery { plan, steps, condensed, scenes, ..Recovery::default() };
         if plan.is_partitioned {
@@ -83,7 +84,10 @@ impl Cluster<'_, '_> {
         let stable_ticks = if self.seed % 32 <= 1 { STABLE_TICKS } else { 0 };
         self.delivered = self.network.len();
         let mut missing = "they agree on no leader".to_owned();
-        let (mut reign, mut since, mut done, mut pending) = (None, 0, 0, None);
+        let mut reign = None;
+        let mut since = 0;
+        let mut done = 0;
+        let mut pending = None;
         let mut first_scenes = BTreeMap::new();
         self.trace.recovery.stuck_at = self.trace.scenes.len();
         for tick in 0..SCRATCH_RECOVERY_TICKS_MAX {
@@ -91,9 +95,12 @@ impl Cluster<'_, '_> {
             self.settle(ids)?;
             let Some((leader, term)) = self.agreed_leader(ids) else { continue };
             if reign.replace(term) != reign {
-                (since, done, pending) = (tick, 0, None);
+                since = tick;
+                done = 0;
+                pending = None;
             } else if let Some(&is_done) = pending.and_then(|id| self.history.replies.get(&id)) {
-                (done, pending) = (done + usize::from(is_done), None);
+                done = done + usize::from(is_done);
+                pending = None;
             }
             let is_behind = |id: &&ServerId| self.servers[id].applied < self.history.applied.len();
             (self.trace.recovery.stuck_server, missing) = if tick < since + stable_ticks {

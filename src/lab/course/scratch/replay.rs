@@ -39,14 +39,15 @@ pub fn label(message: &Value) -> Label {
         fields.sort_by_key(|it| it.len() > KIND_BYTES_MAX);
         fields.join(" ")
     });
-    let (term, entries) =
-        (message["term"].as_u64(), message["entries"].as_array().map_or(0, Vec::len));
+    let term = message["term"].as_u64();
+    let entries = message["entries"].as_array().map_or(0, Vec::len);
     Label { term, entries, is_refusal: false, text: shorten(&text, TEXT_BYTES_MAX) }
 }
 
 /// `server` has its new `state`, but still its old role and term.
 pub fn effects(server: &Server, old: &State, answer: &Answer) -> Vec<String> {
-    let (mut effects, new) = (Vec::new(), &server.state);
+    let mut effects = Vec::new();
+    let new = &server.state;
     if (server.role, server.term) != (answer.role, answer.term) {
         effects.push(format!("becomes {} in term {}", answer.role.name(), answer.term));
     }
@@ -125,9 +126,11 @@ pub fn picture(id: ServerId, server: &Server, size: u32) -> String {
     let State { log, commit_index: commit, voted_for, snapshot_index, .. } = &server.state;
     let (compacted, entries) = log.split_at(*snapshot_index);
     let snapshot = compacted.last().map(|term| json!({ "index": snapshot_index, "term": term }));
-    let (mut terms, mut last) = (Vec::new(), *snapshot_index as u64);
+    let mut terms = Vec::new();
+    let mut last = *snapshot_index as u64;
     for run in entries.chunk_by(PartialEq::eq) {
-        let (term, first) = (run[0], last + 1);
+        let term = run[0];
+        let first = last + 1;
         last += run.len() as u64;
         terms.push(json!({ "term": term, "first": first, "last": last }));
     }

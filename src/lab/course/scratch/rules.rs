@@ -59,7 +59,8 @@ impl Rules {
     }
 
     fn check_snapshot(&self, old: &State, server: &Server) -> Option<String> {
-        let (index, commit) = (server.state.snapshot_index, old.commit_index);
+        let index = server.state.snapshot_index;
+        let commit = old.commit_index;
         if index == old.snapshot_index || server.has_just_started {
             return None;
         }
@@ -91,13 +92,15 @@ impl Rules {
 
     fn check_follower(&self, old: &State, new: &State) -> Option<String> {
         let leader = self.leaders.get(&new.term).map_or(&self.committed, |it| &it.log);
-        let (kept, matching) = (new.shared(&old.log), new.shared(leader));
+        let kept = new.shared(&old.log);
+        let matching = new.shared(leader);
         let committed = new.shared(&self.committed);
         Some(if kept < old.shared(leader) {
             let rule = if new.snapshot_index == old.snapshot_index { "§5.3" } else { "Figure 13" };
             format!("drops entry {}, which does not conflict with its leader ({rule})", kept + 1)
         } else if kept.max(matching).max(committed) < new.log.len() {
-            let (index, term) = (matching + 1, new.term);
+            let index = matching + 1;
+            let term = new.term;
             format!("appends, but its entry {index} does not match a leader of term {term} (§5.3)")
         } else if new.commit_index > committed {
             format!("commits its entry {}, which no leader has committed (§5.3)", committed + 1)
@@ -108,7 +111,8 @@ impl Rules {
 
     fn check_leader(&self, id: ServerId, old: &State, servers: &Servers) -> Option<String> {
         let new @ &State { term, commit_index: index, .. } = &servers[&id].state;
-        let (size, commits) = (servers.len(), index > new.shared(&self.committed));
+        let size = servers.len();
+        let commits = index > new.shared(&self.committed);
         let disks = || servers.values().map(|it| &it.durable);
         // A server in a later term no longer shows its vote.
         let may_have_voted =

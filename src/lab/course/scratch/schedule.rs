@@ -36,7 +36,8 @@ impl Stage {
 
     pub(super) fn scheduler(self, seed: u64) -> Scheduler {
         let seed = seed ^ (self as u64) << 32;
-        let (mut mix, mut rng) = (Scheduler::new(seed), Rng(!seed));
+        let mut mix = Scheduler::new(seed);
+        let mut rng = Rng(!seed);
         mix.strikes = rng.pick(&[30, 60, 90]);
         mix.proposals *= usize::from(self >= Stage::Replication);
         (mix.restarts, mix.reads) = match self {
@@ -90,10 +91,12 @@ impl Simulated for Cluster<'_, '_> {
     }
 
     fn choices(&self, mix: &Scheduler, id: ServerId, other: ServerId) -> Vec<(usize, Action)> {
-        let (server, peer) = (&self.servers[&id], &self.servers[&other]);
+        let server = &self.servers[&id];
+        let peer = &self.servers[&other];
         let only = |holds: bool, weight: usize| if holds { weight } else { 0 };
         let is_near = |it| mix.is_cut_off(it) == mix.is_cut_off(id);
-        let (leads, follows) = (server.role == Role::Leader, server.role == Role::Follower);
+        let leads = server.role == Role::Leader;
+        let follows = server.role == Role::Follower;
         if leads && mix.reads > 0 && mix.is_cut_off(id) && mix.size > 2 {
             // The leader pauses until its keys are stale, and so still trusts its last heartbeat.
             let is_stale = server.applied < self.history.applied.len();
@@ -141,7 +144,8 @@ impl Simulated for Cluster<'_, '_> {
 
     /// A candidate that has lost asks each voter again whenever something else has happened there.
     fn urgent_packet(&self, id: ServerId) -> Option<usize> {
-        let (server, loser) = (&self.servers[&id], self.loser()?);
+        let server = &self.servers[&id];
+        let loser = self.loser()?;
         let is_voter =
             |it: &Server| it.role == Role::Follower && it.term <= self.servers[&loser].term;
         let is_relevant = |it: &Packet<Value>| match id == loser {

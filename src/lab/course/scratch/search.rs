@@ -26,7 +26,8 @@ pub fn run_seed(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
 }
 
 pub fn run_deviation(pool: &mut Pool, base: &Outcome, deviation: &Deviation) -> Outcome {
-    let (steps, origin) = (&base.trace.steps, base.origin.clone());
+    let steps = &base.trace.steps;
+    let origin = base.origin.clone();
     let branch = |pool: &mut Pool, schedule: &dyn Fn(&mut Cluster) -> Check| {
         run(Cluster::new(pool, Mode::Quiet, base.stage, base.seed, base.size), schedule)
     };
@@ -79,7 +80,8 @@ fn simulate(pool: &mut Pool, stage: Stage, seed: u64) -> Outcome {
             return outcome;
         }
     }
-    let (mut scheduler, scenario) = (stage.scheduler(seed), scenarios::choose(stage, seed));
+    let mut scheduler = stage.scheduler(seed);
+    let scenario = scenarios::choose(stage, seed);
     scheduler.size = scenario.map_or(scheduler.size, |(size, _)| size);
     let steps = stage.faulty_steps(seed, scheduler.size);
     run(Cluster::new(pool, Mode::Quiet, stage, seed, scheduler.size), |cluster| {

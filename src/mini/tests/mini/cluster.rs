@@ -61,8 +61,8 @@ impl Cluster {
     pub fn start(machine: &'static str) -> Cluster {
         // A port that is free now may not be free after a long build.
         LazyLock::force(&BINARY);
-        let (client_ports, peer_ports) =
-            ([(); 3].map(|()| free_port()), [(); 3].map(|()| free_port()));
+        let client_ports = [(); 3].map(|()| free_port());
+        let peer_ports = [(); 3].map(|()| free_port());
         let name = format!("mini-{}-{}", std::process::id(), client_ports[0]);
         // Other programs can stall a disk for longer than a request's deadline.
         let memory = Some(PathBuf::from("/dev/shm")).filter(|path| path.is_dir());
@@ -174,7 +174,8 @@ fn proxy(port: u16, ends: [usize; 2], isolated: Arc<AtomicUsize>) -> u16 {
             let _maybe_reset = to.set_nodelay(true);
             let isolated = isolated.clone();
             thread::spawn(move || {
-                let (mut buffer, mut has_dropped) = (vec![0; 1 << 16], false);
+                let mut buffer = vec![0; 1 << 16];
+                let mut has_dropped = false;
                 while let Ok(length @ 1..) = from.read(&mut buffer) {
                     if ends.contains(&isolated.load(SeqCst)) {
                         has_dropped = true;

@@ -78,7 +78,8 @@ fn an_isolated_leader_neither_reads_nor_acknowledges() {
     let (old, mut reader, mut writer) = wait_for("a write in the isolated leader's log", || {
         cluster.isolate(None);
         let (old, _) = cluster.ask_leader("SET k old");
-        let (mut reader, mut writer) = (cluster.client(old), cluster.client(old));
+        let mut reader = cluster.client(old);
+        let mut writer = cluster.client(old);
         let last_index = cluster.status(old, "last_index");
         cluster.isolate(Some(old));
         reader.send("GET k");

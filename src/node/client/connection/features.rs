@@ -61,7 +61,8 @@ impl Connection {
     // ---- A feature's access to its own part. ----
 
     fn split(&mut self) -> (&mut Features, View<'_>) {
-        let (is_open, is_closed) = (self.is_open(), self.is_closed());
+        let is_open = self.is_open();
+        let is_closed = self.is_closed();
         let Connection { id, session, replies, ext, .. } = self;
         (ext, View { id: *id, session, replies, is_open, is_closed })
     }

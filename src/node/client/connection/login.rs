@@ -59,7 +59,8 @@ impl Connection {
                     true => Proof::confirmed(password),
                     false => Proof::Unconfirmed { password },
                 };
-                (self.access.failures, self.access.is_exempt) = (0, false);
+                self.access.failures = 0;
+                self.access.is_exempt = false;
                 reply
             }
             LoginVerdict::Wrong { is_known_user } => {

@@ -158,7 +158,8 @@ impl Connection {
     }
 
     pub fn on_socket_full(&mut self) {
-        (self.memory.is_client_behind, self.memory.uses_budget) = (true, true);
+        self.memory.is_client_behind = true;
+        self.memory.uses_budget = true;
     }
 
     /// Whether the socket has been full, and the output has not been empty since.
@@ -179,7 +180,8 @@ impl Connection {
     /// full and the other connections hold much memory too. The connection then does not queue for
     /// memory, so no client is evicted for its sake.
     fn must_read_first(&self) -> bool {
-        let (budget, unsent_bytes) = (self.replies.budget(), self.unsent_bytes());
+        let budget = self.replies.budget();
+        let unsent_bytes = self.unsent_bytes();
         let has_memory = || {
             budget.used_bytes().saturating_sub(self.total_bytes()) <= budget.limit_bytes / 2
                 || budget.lends_freely() && budget.lends_for_more(unsent_bytes)
@@ -282,7 +284,8 @@ impl Connection {
 
     /// Makes a request that has its memory the next one again.
     pub(super) fn postpone_parsed(&mut self, incoming: Incoming) {
-        (self.memory.paused, self.memory.uses_budget) = (Some(Box::new((incoming, 0))), true);
+        self.memory.paused = Some(Box::new((incoming, 0)));
+        self.memory.uses_budget = true;
     }
 
     /// Refuses the parsed request that waits for memory, if there is one.
@@ -413,7 +416,8 @@ impl Connection {
     fn report_held(&mut self) {
         self.memory.account.hold(self.held_bytes(), self.replies.shared_bytes());
         if self.replies.unsent_bytes() == 0 {
-            (self.memory.is_client_behind, self.memory.received_behind_bytes) = (false, 0);
+            self.memory.is_client_behind = false;
+            self.memory.received_behind_bytes = 0;
         }
         self.memory.has_stalled_long &= self.memory.transferred_bytes < PROGRESS_BYTES_MAX;
         self.memory.account.wait_for_client(
@@ -431,7 +435,8 @@ impl Connection {
     /// The part of [`total_bytes`](Self::total_bytes) that only waits for the client, and may be
     /// borrowed.
     fn slow_bytes(&self) -> usize {
-        let (budget, output) = (self.replies.budget(), &self.replies.output);
+        let budget = self.replies.budget();
+        let output = &self.replies.output;
         if self.memory.has_stalled_long && budget.lends_freely() {
             self.total_bytes()
         } else if self.memory.is_client_behind {
@@ -482,7 +487,8 @@ impl Connection {
         // A feed goes on after the end of the input, and still needs reservations.
         if self.phase != Phase::Open && !self.has_feed() {
             self.discard_input();
-            (self.memory.paused, self.memory.refuse_at) = (None, None);
+            self.memory.paused = None;
+            self.memory.refuse_at = None;
             self.memory.is_finishing = false;
             self.memory.account.stop_waiting();
             self.memory.account.release();
@@ -518,15 +524,18 @@ impl Connection {
             (has_unread_replies || waits_for_input) && !self.memory.read_ahead.needs_memory;
         let memory = &mut self.memory;
         if bytes <= ALLOWANCE_BYTES + SCARCE_READ_BYTES || !waits_for_client {
-            (memory.stalled_since, memory.has_stalled_long) = (None, false);
+            memory.stalled_since = None;
+            memory.has_stalled_long = false;
             return None;
         }
         let has_progressed = memory.transferred_bytes >= PROGRESS_BYTES_MAX.min(bytes / 16);
         if has_progressed || memory.stalled_since.is_none() {
-            (memory.stalled_since, memory.transferred_bytes) = (Some(now), 0);
+            memory.stalled_since = Some(now);
+            memory.transferred_bytes = 0;
         }
         let duration = now.saturating_duration_since(memory.stalled_since?);
-        let (is_waiting, has_overdraft) = (memory.is_waiting(), memory.account.has_overdraft());
+        let is_waiting = memory.is_waiting();
+        let has_overdraft = memory.account.has_overdraft();
         memory.has_stalled_long = duration >= LONG_STALL;
         let budget = self.replies.budget();
         // Counting takes time, and the result matters only beyond the limit.

@@ -162,9 +162,11 @@ impl Connection {
         if !std::mem::take(&mut pipeline.is_timing_pause) {
             return false;
         }
-        (pipeline.is_withholding, pipeline.close_at) = (false, None);
+        pipeline.is_withholding = false;
+        pipeline.close_at = None;
         if !self.session.has_partial_request() && !self.session.is_in_transaction() {
-            (pipeline.refusal, pipeline.has_ended) = (None, true);
+            pipeline.refusal = None;
+            pipeline.has_ended = true;
             self.disconnect.dropped_writes = 0; // the client is there to read the refusals
             self.close_if(self.ext.sentinel.after_refusal(self, self.is_excluded));
         }

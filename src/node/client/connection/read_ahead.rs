@@ -50,7 +50,9 @@ pub struct ReadAhead {
 
 impl ReadAhead {
     pub(super) fn clear(&mut self) {
-        (self.chunks, self.bytes, self.needs_memory) = (VecDeque::new(), 0, false);
+        self.chunks = VecDeque::new();
+        self.bytes = 0;
+        self.needs_memory = false;
     }
 }
 

@@ -197,7 +197,8 @@ impl Connection {
             last.cost += cost;
             kind
         });
-        (pending.is_write, pending.merged) = (matches!(request, Write(_)), merged);
+        pending.is_write = matches!(request, Write(_));
+        pending.merged = merged;
         let slot = self.replies.push(pending);
         if merged == Merged::No {
             self.submit_last(turn);

@@ -182,7 +182,8 @@ impl Connection {
         self.access.register(self.id, &self.session, self.replies.meter.now()); // after RESET
         let may_move = self.replies.is_answered();
         if may_move {
-            (self.access.revision, self.access.is_revoked) = (revision, false);
+            self.access.revision = revision;
+            self.access.is_revoked = false;
         }
         may_move
     }
@@ -215,7 +216,8 @@ impl Connection {
         if self.access.is_revoked {
             let rights = self.session.rights().ok_or_else(InvalidRequest::not_authenticated)?;
             rights.check_blocking_call(action, database)?;
-            (self.access.revision, self.access.is_revoked) = (Some(rights.revision()), false);
+            self.access.revision = Some(rights.revision());
+            self.access.is_revoked = false;
         }
         self.authorized_revision()
     }

@@ -36,7 +36,8 @@ impl Driver {
     /// As in a new cluster, before it has a leader.
     fn without_version(limits: &LimitsSection) -> Driver {
         let session = Session::new(1, "test".to_owned(), protocol::Limits::default());
-        let (budget, now) = (ClientBudget::unlimited(), Instant::now());
+        let budget = ClientBudget::unlimited();
+        let now = Instant::now();
         let features = Features::default();
         let replies = ReplyQueue::new(limits, &budget, &Arc::default(), now);
         let connection =

@@ -176,8 +176,10 @@ fn back_up(node: &Node, directory: &BackupDirectory, unix_s: u64, index: Index) 
         .and_then(|_| directory.prune(unix_s, &node.config.backup));
     node.backups.failures.fetch_add(u64::from(pruned.is_err()), Relaxed);
     *node.backups.retention_error.lock() = pruned.err().map(|error| error.to_string());
-    let (index, keys) = (snapshot.id().last.index, snapshot.header().keys);
-    let (bytes, ms) = (snapshot.length_bytes(), start.elapsed().as_millis());
+    let index = snapshot.id().last.index;
+    let keys = snapshot.header().keys;
+    let bytes = snapshot.length_bytes();
+    let ms = start.elapsed().as_millis();
     log::info!("wrote backup={file:?} index={index} keys={keys} bytes={bytes} ms={ms}");
     Ok(())
 }
@@ -198,7 +200,9 @@ fn write(
     unix_s: u64,
     snapshot: &SnapshotFile<RealDisk>,
 ) -> io::Result<PathBuf> {
-    let (path, servers, keep) = (&directory.path, space::servers(node), node.config.backup.keep);
+    let path = &directory.path;
+    let servers = space::servers(node);
+    let keep = node.config.backup.keep;
     let bytes = snapshot.length_bytes() + BACKUP_OVERHEAD_BYTES;
     let attempt = |free_bytes| {
         let files = directory.make_space(free_bytes, bytes, servers, keep, unix_s)?;

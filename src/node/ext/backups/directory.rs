@@ -39,7 +39,8 @@ impl BackupDirectory {
     /// Copies a snapshot, verifies the copy, and only then gives it its name, durably.
     pub fn write(&self, unix_s: u64, source: &SnapshotFile<RealDisk>) -> io::Result<PathBuf> {
         let name = self.names.backup(BackupName { index: source.id().last.index, unix_s });
-        let (partial, path) = (self.names.partial(self.server), self.path.join(name));
+        let partial = self.names.partial(self.server);
+        let path = self.path.join(name);
         let fill = |file| copy(source, file).and_then(|()| self.verify(&partial));
         create_atomically(&self.path, &partial, &path, fill).map(|()| path)
     }
@@ -96,7 +97,8 @@ impl BackupDirectory {
         for (size_bytes, path, goal_bytes) in files {
             if free_bytes < goal_bytes {
                 remove_if_present(&path)?;
-                (free_bytes, removed) = (free_bytes + size_bytes, removed + 1);
+                free_bytes = free_bytes + size_bytes;
+                removed = removed + 1;
             }
         }
         Ok(removed)
@@ -203,8 +205,10 @@ mod tests {
         let disk = RealDisk::open(data.path()).expect("it exists");
         let (snapshots, _) = Snapshots::open(disk, Options::new("c".to_owned())).expect("empty");
         let mut id = SnapshotId::NONE;
-        (id.last.term.0, id.last.index.0) = (1, 1);
-        let (cluster_id, membership) = ("c".to_owned(), vec![ServerId(1)]);
+        id.last.term.0 = 1;
+        id.last.index.0 = 1;
+        let cluster_id = "c".to_owned();
+        let membership = vec![ServerId(1)];
         let header = Header { cluster_id, membership, id, state_hash: 0, keys: 0 };
         let source = snapshots.begin(header).and_then(Writer::finish).expect("the disk works");
         let directory = BackupDirectory::new(backups.path(), "c", 1);
@@ -222,12 +226,13 @@ mod tests {
     /// Archives ten entries in each file, one for each second, and adds a backup for each date and
     /// index.
     fn with_log(path: &Path, files: u64, backups: &[(u64, u64)]) -> BackupDirectory {
-        let (log, mut position) = (LogDirectory::new(path, "c", 1), Position::default());
+        let log = LogDirectory::new(path, "c", 1);
+        let mut position = Position::default();
         log.newest().expect("a writable directory");
         for first in (1..10 * files).step_by(10) {
             let entry = |index| {
-                let (id, timestamp) =
-                    (EntryId::new(Term(1), Index(index)), Timestamp(1000 * index));
+                let id = EntryId::new(Term(1), Index(index));
+                let timestamp = Timestamp(1000 * index);
                 Entry { id, timestamp, payload: Payload::Noop }
             };
             let entries: Vec<_> = (first..first + 10).map(entry).collect();

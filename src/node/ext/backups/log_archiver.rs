@@ -100,7 +100,8 @@ impl LogArchiver {
 
     /// After a restart, the entries that a snapshot covers would no longer be in memory.
     fn is_urgent(&self, server: &Server) -> bool {
-        let (raft, index) = (server.raft(), self.position.index());
+        let raft = server.raft();
+        let index = self.position.index();
         let waiting_bytes = || raft.log().bytes_between(index, server.executed_index());
         index < server.executed_index()
             && (index < raft.snapshots().newest().last.index
@@ -110,7 +111,8 @@ impl LogArchiver {
     }
 
     fn archive(&mut self, node: &Node) -> io::Result<()> {
-        let (start, goal) = (Instant::now(), node.server.read(Server::executed_index));
+        let start = Instant::now();
+        let goal = node.server.read(Server::executed_index);
         if !self.newest.as_ref().is_some_and(|it| self.directory.has(it.name, &it.header)) {
             self.resume(node)?;
         }
@@ -120,7 +122,8 @@ impl LogArchiver {
                 self.write(node, entries)?;
             } else if let Some(position) = node.server.update(skip_to_executed) {
                 self.note_gap(node, self.position, position);
-                (self.position, self.newest) = (position, None);
+                self.position = position;
+                self.newest = None;
             } else {
                 return Ok(()); // the leader's snapshot is still being loaded
             }
@@ -175,7 +178,8 @@ impl LogArchiver {
 
     /// The next executed entries. There are none if they have been compacted.
     fn take_entries(&self, node: &Node) -> Vec<Entry> {
-        let (mut entries, mut bytes) = (Vec::<Entry>::new(), 0);
+        let mut entries = Vec::<Entry>::new();
+        let mut bytes = 0;
         while bytes < FILE_BYTES_MAX {
             let after = entries.last().map_or(self.position.index(), |entry| entry.id.index);
             let slice = node.server.read(|server| server.executed_entries(after, SLICE_BYTES_MAX));
@@ -194,7 +198,8 @@ impl LogArchiver {
                 (it.name, it.header.previous, it.extensions + 1, it.entries.clone())
             }
             _ => {
-                let (index, timestamp) = (new_entries[0].id.index, new_entries[0].timestamp);
+                let index = new_entries[0].id.index;
+                let timestamp = new_entries[0].timestamp;
                 (Name { timestamp, index, nonce: fastrand::u32(..) }, self.position, 0, Vec::new())
             }
         };
@@ -242,7 +247,8 @@ impl LogArchiver {
 /// The last executed entry, after which the log is kept from now on. `None` if the state machine
 /// has yet to load the snapshot at which the log begins.
 fn skip_to_executed(server: &mut Server) -> Option<Position> {
-    let (index, log) = (server.executed_index(), server.raft().log());
+    let index = server.executed_index();
+    let log = server.raft().log();
     let id = log.term_at(index).map(|_| log.snapshot_id_at(index))?;
     server.keep_log_after(index);
     Some(Position::new(id, server.cluster()))

@@ -7,7 +7,8 @@ use crate::node::services::stats::scrape::{Scrape, Value};
 use crate::server::Server;
 
 pub fn collect(node: &Node, out: &mut Scrape) {
-    let (settings, stats) = (&node.config.backup, &node.backups);
+    let settings = &node.config.backup;
+    let stats = &node.backups;
     if settings.directory.is_none() {
         return;
     }
@@ -21,7 +22,8 @@ pub fn collect(node: &Node, out: &mut Scrape) {
 }
 
 fn archive(node: &Node, out: &mut Scrape) {
-    let (settings, status) = (&node.config.backup, &node.backups.archive);
+    let settings = &node.config.backup;
+    let status = &node.backups.archive;
     if !settings.is_archiving() {
         return;
     }

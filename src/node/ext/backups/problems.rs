@@ -15,7 +15,8 @@ const GRACE_S: u64 = 15;
 const CHECK_VOLUME: &str = "check that the backup volume is mounted, writable and not full";
 
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
-    let (settings, backups) = (&node.config.backup, &node.backups);
+    let settings = &node.config.backup;
+    let backups = &node.backups;
     let Some(path) = &settings.directory else {
         if !node.server.read(|server| server.is_read_replica(server.raft().id())) {
             let advice = "set [backup] directory in cluster.toml, and restart the servers";

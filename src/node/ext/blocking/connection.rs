@@ -94,7 +94,8 @@ impl Wait {
             return None;
         }
         let is_line_client = matches!(place.protocol, Protocol::Line(_));
-        let (is_write, purpose) = (command.1.call().writes(), Purpose::Wait);
+        let is_write = command.1.call().writes();
+        let purpose = Purpose::Wait;
         let slot = replies.push(PendingReply { is_write, purpose, ..place });
         let lock = Some(command.1.call()).filter(|call| call.spec().has(Flag::TakesLock));
         Some(Box::new(Wait {
@@ -120,7 +121,8 @@ impl Wait {
     /// A request of the wait is about to be submitted. Returns its slot, and the action whose right
     /// it needs, if that is not its own.
     pub fn begin_request(&mut self, request: &Statement, now: Instant) -> (Slot, Option<Action>) {
-        (self.woken_at, self.has_request) = (Some(now), true);
+        self.woken_at = Some(now);
+        self.has_request = true;
         self.is_reading = matches!(&request.action, Action::Call(it) if !it.writes());
         (self.slot, self.lock.clone())
     }

@@ -105,7 +105,8 @@ fn carry_out(
     answered: &[ClientId],
     answers: &mut Vec<Answered>,
 ) -> Vec<Arc<Client>> {
-    let (mut requests, mut ended) = (Vec::new(), Vec::new());
+    let mut requests = Vec::new();
+    let mut ended = Vec::new();
     waiters.pause_pops(node.blocking.are_pops_paused.load(Relaxed));
     // A waiter that leaves passes its turn on, which creates more orders.
     while let orders = waiters.take_orders()

@@ -32,7 +32,8 @@ impl ConnectionReport {
     /// `None` if the connection has been closed.
     pub fn of(connection: &mut Connection) -> Option<ConnectionReport> {
         let is_monitor = connection.with_monitoring(|it, _| it.is_monitor());
-        let (session, replies) = (connection.session(), connection.replies());
+        let session = connection.session();
+        let replies = connection.replies();
         let awaited = replies.awaited_command();
         let (channels, patterns) = session.subscription_counts();
         let shard_channels = session.shard_subscription_count();

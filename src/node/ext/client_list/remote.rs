@@ -91,7 +91,8 @@ fn lines_of(node: &Node, peer: &Member, filter: &ClientFilter) -> Vec<String> {
     let ids = filter.ids.as_ref();
     let sent_ids = ids.filter(|ids| ids.len() <= REQUEST_IDS_MAX).cloned();
     let sent = ClientFilter { ids: sent_ids, kind: filter.kind, ..ClientFilter::default() };
-    let (mut lines, mut after) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut after = 0;
     loop {
         let request = ClientsRequest::List { filter: sent.clone(), after };
         let Ok(page) = inquire::<ClientsPage>(node, peer, &request) else { return lines };
@@ -110,7 +111,8 @@ pub(super) fn change(
     ids: Option<&BTreeSet<u64>>,
     request: &ClientsRequest,
 ) -> Result<u32, Reply> {
-    let (mut total, mut unknown) = (0_u32, None);
+    let mut total = 0_u32;
+    let mut unknown = None;
     let peers = reachable_peers(node, ids);
     let results = in_parallel(THREAD, &peers, |peer| (peer.id, inquire(node, peer, request)));
     for (id, result) in results {
@@ -170,8 +172,8 @@ fn inquire<T: DeserializeOwned>(
     if is_listing && state.timed_out_at.is_some_and(|at| at.elapsed() < BACKOFF) {
         return Err(Failure::NotSent);
     }
-    let (inquiry, start) =
-        (Relayed::inquiry(&node.config, peer, Topic::Clients, request), Instant::now());
+    let inquiry = Relayed::inquiry(&node.config, peer, Topic::Clients, request);
+    let start = Instant::now();
     let result = dial::inquire(&peer.peer, state.address, &inquiry, node.peers.security(), timeout);
     state.timed_out_at = (result.is_err() && start.elapsed() >= timeout).then(Instant::now);
     match result {
@@ -206,7 +208,8 @@ pub fn answer(node: &Node, inquiry: &Request) -> Result<Vec<u8>, String> {
 }
 
 fn page(node: &Node, filter: &ClientFilter, after: u64) -> ClientsPage {
-    let (mut lines, mut bytes) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut bytes = 0;
     for (id, line) in local::lines(node, filter, after) {
         if bytes >= PAGE_BYTES {
             return ClientsPage { lines, is_last: false };

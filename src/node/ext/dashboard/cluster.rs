@@ -64,7 +64,8 @@ pub fn cluster_json(node: &Node, query: &str, reader: Option<&Rights>) -> Result
         after.retain(|id, _| servers.iter().any(|it| it.id == *id));
     }
     after.extend(servers.iter().filter_map(|it| Some((it.id, it.report.as_ref()?.position))));
-    let (cluster, server) = (&node.config.cluster, node.config.id);
+    let cluster = &node.config.cluster;
+    let server = node.config.id;
     let report = ClusterReport { cluster, server, cursor: cursor::format(&after), servers };
     Ok(serde_json::to_string(&report).expect("a report serializes to JSON"))
 }
@@ -133,7 +134,8 @@ fn gather(node: &Node, query: &Query, reader: Option<&Rights>) -> Vec<ServerEntr
 }
 
 fn mirrors(node: &Node) -> Vec<(Member, Arc<Mirror>)> {
-    let (peers, mut mirrors) = (node.peers.members(), node.dashboard.mirrors.lock());
+    let peers = node.peers.members();
+    let mut mirrors = node.dashboard.mirrors.lock();
     mirrors.retain(|id, _| peers.iter().any(|peer| peer.id == *id));
     let with_mirror = |peer: Member| {
         let mirror = Arc::clone(mirrors.entry(peer.id).or_default());

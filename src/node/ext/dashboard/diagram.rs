@@ -70,7 +70,8 @@ pub fn diagram(node: &Node, command: &str, route: Route) -> Diagram {
     let is_replicated = matches!(route, Route::Write | Route::Read);
     let timings = if is_replicated { latest_times(node) } else { BTreeMap::new() };
     let mut builder = Builder { node, command, report: status(node), timings, steps: Vec::new() };
-    let (own, leader) = (builder.report.server, builder.report.leader);
+    let own = builder.report.server;
+    let leader = builder.report.leader;
     builder.add(&[CLIENT], &[own], command, format!("The client sends {command} to n{own}."));
     match (route, leader) {
         (Route::Write, Some(leader)) => builder.write(leader),
@@ -86,7 +87,8 @@ pub fn diagram(node: &Node, command: &str, route: Route) -> Diagram {
 impl Builder<'_> {
     fn write(&mut self, leader: u32) {
         let StatusReport { server: own, term, last_index, .. } = self.report;
-        let (followers, (voters, quorum)) = (self.followers(), voters_and_quorum(&self.report));
+        let followers = self.followers();
+        let (voters, quorum) = voters_and_quorum(&self.report);
         let all = [&[leader], &followers[..]].concat();
         let mut text = format!("n{leader} leads term {term}, and appends an entry to its log");
         if own == leader {
@@ -117,7 +119,8 @@ impl Builder<'_> {
 
     fn read(&mut self, leader: u32) {
         let StatusReport { server: own, term, commit, .. } = self.report;
-        let (mut others, (voters, quorum)) = (self.followers(), voters_and_quorum(&self.report));
+        let mut others = self.followers();
+        let (voters, quorum) = voters_and_quorum(&self.report);
         others.retain(|id| *id != own && self.peer(*id).is_some_and(|peer| peer.votes));
         let mut text = format!("n{leader} leads term {term}. Its commit index is the read index");
         if own == leader {
@@ -183,7 +186,8 @@ impl Builder<'_> {
     }
 
     fn reply(&mut self) {
-        let (own, command) = (self.report.server, self.command);
+        let own = self.report.server;
+        let command = self.command;
         self.add(&[own], &[CLIENT], "reply", format!("n{own} replies."));
         let id = CommandId::find(command.as_bytes());
         let duration_us = id.and_then(|id| self.node.stats.requests.latest_us(id));
@@ -194,7 +198,10 @@ impl Builder<'_> {
     // ---- Steps. ----
 
     fn add(&mut self, from: &[u32], to: &[u32], label: &str, text: impl Into<String>) {
-        let (from, to, label, text) = (from.to_vec(), to.to_vec(), label.to_owned(), text.into());
+        let from = from.to_vec();
+        let to = to.to_vec();
+        let label = label.to_owned();
+        let text = text.into();
         self.steps.push(Step { from, to, label, text, ..Step::default() });
     }
 
@@ -210,7 +217,8 @@ impl Builder<'_> {
     /// Gives the last step its times.
     fn measure(&mut self, measure: &str, times: Vec<Time>) {
         let step = self.steps.last_mut().expect("the client's request is the first step");
-        (step.measure, step.times) = (Some(measure.to_owned()), times);
+        step.measure = Some(measure.to_owned());
+        step.times = times;
     }
 
     /// What `server` has measured, to be shown at `participant`.

@@ -40,7 +40,8 @@ pub struct ReportRequest {
 pub fn report(node: &Node, after: Position, wants_history: bool) -> Option<Report> {
     let dashboard = &node.dashboard;
     dashboard.timeline.note_viewer();
-    let (captured, start) = (capture(node)?, after.within(dashboard.run));
+    let captured = capture(node)?;
+    let start = after.within(dashboard.run);
     let (events, messages, received) = dashboard.timeline.read(start);
     let samples = || newer(&dashboard.samples.lock(), start.sample, |it| it.sequence);
     let faults = node.faults.state();

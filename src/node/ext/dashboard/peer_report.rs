@@ -61,12 +61,16 @@ pub fn refresh(
     {
         return;
     }
-    let (request, security) = (request(node, peer, &state), node.peers.security().clone());
+    let request = request(node, peer, &state);
+    let security = node.peers.security().clone();
     let timeout = Duration::from_millis(match state.failure {
         Some(Failure::NoAnswer) => REPORT_FROZEN_TIMEOUT_MS,
         _ => REPORT_TIMEOUT_MS,
     });
-    let (id, name, address, mirror) = (peer.id, peer.peer.clone(), state.address, mirror.clone());
+    let id = peer.id;
+    let name = peer.peer.clone();
+    let address = state.address;
+    let mirror = mirror.clone();
     let mut inquirer = take(&mut state.inquirer);
     let started = thread::Builder::new().name(format!("report-{id}")).spawn(move || {
         let answer = inquirer.inquire(&name, address, &request, &security, timeout);
@@ -76,7 +80,8 @@ pub fn refresh(
         finish(&mut state, result);
         mirror.answered.notify_all();
     });
-    (state.requested_at, state.is_pending) = (Some(Instant::now()), started.is_ok());
+    state.requested_at = Some(Instant::now());
+    state.is_pending = started.is_ok();
     if let Err(error) = started {
         state.failure = Some(Failure::Other(format!("cannot start a thread to ask it: {error}")));
     }
@@ -100,10 +105,13 @@ fn pause(failure: Option<&Failure>) -> Duration {
 }
 
 fn request(node: &Node, peer: &Member, state: &MirrorState) -> Request {
-    let (cluster, sender) = (node.config.cluster.clone(), node.config.id);
-    let (party, after) = (Party::new(&cluster, sender), state.position());
+    let cluster = node.config.cluster.clone();
+    let sender = node.config.id;
+    let party = Party::new(&cluster, sender);
+    let after = state.position();
     let users = node.auth.directory.current().users.fingerprint();
-    let (wants_history, selections) = (state.wants_history, state.wanted.selections());
+    let wants_history = state.wants_history;
+    let selections = state.wanted.selections();
     let body = ReportRequest { cluster, sender, after, wants_history, users, selections };
     let body = serde_json::to_vec(&body).expect("a request serializes to JSON");
     Request { sender: party, receiver: place(peer.id), topic: Topic::Report, body }

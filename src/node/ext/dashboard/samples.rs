@@ -41,7 +41,8 @@ impl Sampler {
         let before = std::mem::replace(self, Sampler::new(node));
         let seconds = (self.at - before.at).as_secs_f64();
         let rate = |now: u64, before: u64| ((now - before) as f64 / seconds).round() as u64;
-        let (time_ms, measured) = (unix_time_ms() as u64, &node.server.measurements);
+        let time_ms = unix_time_ms() as u64;
+        let measured = &node.server.measurements;
         let [request_p50_us, request_p99_us] = node.stats.recent_latency.take_us();
         let [commit_p50_us, commit_p99_us] = measured.recent_commit.take_us();
         let [fsync_p50_us, fsync_p99_us] = measured.recent_fsync.take_us();

@@ -45,7 +45,8 @@ enum Verdict {
 const PARTS: [fn(&Node) -> Verdict; 3] = [check_metadata, check_journal, check_snapshot];
 
 pub fn run(node: &Node) {
-    let (stats, mut pass_bytes) = (&node.disk, 0);
+    let stats = &node.disk;
+    let mut pass_bytes = 0;
     loop {
         let rest_s = pass_bytes * SCRUB_REST_FACTOR / SCRUB_BYTES_PER_SECOND;
         let rest_s = rest_s.clamp(SCRUB_REST_SECONDS_MIN, SCRUB_REST_SECONDS_MAX);

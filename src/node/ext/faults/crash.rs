@@ -149,7 +149,8 @@ impl Faults {
                 let state = FaultState { is_paused: false, ..inner.state.clone() };
                 let marker = Some(Marker { identity, peers, duration_ms, state });
                 inner.life = Life::Crashing { marker };
-                (inner.state.is_paused, inner.pause_duration) = (true, REPLY_TIME);
+                inner.state.is_paused = true;
+                inner.pause_duration = REPLY_TIME;
                 inner.paused_at = inner.paused_at.map(|_| Instant::now());
             }
         });
@@ -171,7 +172,8 @@ impl Faults {
             return; // it was scheduled just as an earlier pause ended, and gets its own
         }
         let marker = serde_json::to_string(marker).expect("a marker serializes");
-        let (mut command, mut arguments) = (Command::new(program), env::args_os());
+        let mut command = Command::new(program);
+        let mut arguments = env::args_os();
         command.arg0(arguments.next().unwrap_or_default()).args(arguments);
         let error = command.env(MARKER_VARIABLE, marker).exec();
         log::error!("FAULT CRASH has failed, and the server keeps running: {error}");
@@ -183,7 +185,8 @@ impl Faults {
     /// Enters the crashed state, with the faults from before the crash.
     pub fn restore(&self, marker: &Marker) {
         self.change(|inner| {
-            (inner.state, inner.recall) = (marker.state.clone(), Recall::complete());
+            inner.state = marker.state.clone();
+            inner.recall = Recall::complete();
             inner.life = Life::crashed_for(marker.duration_ms);
         });
     }

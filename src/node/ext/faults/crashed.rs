@@ -32,7 +32,8 @@ pub fn wait_for_restart(
     progress: &mut Progress,
     sighups: &Receiver<()>,
 ) {
-    let (id, stage) = (marker.identity.server.0, progress.stage());
+    let id = marker.identity.server.0;
+    let stage = progress.stage();
     progress.set_stage(Progress::CRASHED);
     log::warn!("crashed on purpose: waiting for FAULT RESTART {id} on another server, or SIGHUP");
     faults.restore(&marker);

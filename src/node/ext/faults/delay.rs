@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn a_delay_is_a_latency_that_keeps_order_and_bounds_memory() {
-        let (mut queue, start) = (DelayQueue::new(), Instant::now());
+        let mut queue = DelayQueue::new();
+        let start = Instant::now();
         (0..4).for_each(|item| queue.push(item, DELAYED_BYTES_MAX / 4, start + item * MS));
         assert!(queue.is_full());
         assert_eq!(queue.until_due(100 * MS, start + 99 * MS), Some(MS));

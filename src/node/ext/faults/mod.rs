@@ -135,7 +135,8 @@ impl Faults {
     /// Sleeps for the injected disk latency, or until the fault is lifted.
     pub fn delay_disk_write(&self) {
         if self.is_active.load(Ordering::Relaxed) {
-            let (start, mut inner) = (Instant::now(), self.inner.lock());
+            let start = Instant::now();
+            let mut inner = self.inner.lock();
             let end = |inner: &Inner| start + Duration::from_millis(inner.state.disk_ms);
             while let Some(end) = Some(end(&inner)).filter(|end| Instant::now() < *end) {
                 self.changed.wait_until(&mut inner, end);

@@ -90,7 +90,8 @@ impl Faults {
         {
             self.changed.wait_until(&mut inner, end);
         }
-        (inner.state.is_paused, inner.paused_at) = (false, None);
+        inner.state.is_paused = false;
+        inner.paused_at = None;
         self.publish(&inner);
     }
 }

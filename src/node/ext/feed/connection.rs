@@ -91,7 +91,8 @@ impl Feed {
     }
 
     pub(super) fn read_from(&mut self, buffer: &Arc<ChangeBuffer>, initial: Option<InitialKeys>) {
-        (self.buffer, self.initial) = (Some(Arc::clone(buffer)), initial.map(Box::new));
+        self.buffer = Some(Arc::clone(buffer));
+        self.initial = initial.map(Box::new);
     }
 
     pub fn unsubscribe(self, id: ClientId) {
@@ -140,7 +141,8 @@ impl Feed {
     }
 
     fn push_keys(&mut self, page: Page, view: View) {
-        (self.has_changes, self.is_postponed) = (!page.is_postponed, page.is_postponed);
+        self.has_changes = !page.is_postponed;
+        self.is_postponed = page.is_postponed;
         let output = &mut view.replies.output;
         page.changes.into_iter().for_each(|key| self.encoder.key(key, output));
         if let Some(index) = self.initial.as_ref().and_then(|keys| keys.ready_index()) {
@@ -151,7 +153,8 @@ impl Feed {
 
     fn push_changes(&mut self, page: Page, view: View) -> Option<Close> {
         let Page { changes, is_caught_up, is_postponed, resume_from, is_progress_due, end } = page;
-        (self.has_changes, self.is_postponed) = (!is_caught_up && !is_postponed, is_postponed);
+        self.has_changes = !is_caught_up && !is_postponed;
+        self.is_postponed = is_postponed;
         let output = &mut view.replies.output;
         changes.into_iter().for_each(|change| self.encoder.change(change, output));
         self.encoder.end_entry_before(resume_from, output);
@@ -207,7 +210,8 @@ impl Feed {
         for (slot, _) in self.held_replies.drain(..) {
             view.replies.fill(slot, error.clone());
         }
-        (self.end, self.initial) = (Some(error.clone()), None);
+        self.end = Some(error.clone());
+        self.initial = None;
         let response = match (&self.encoder.channel, error) {
             (Some(channel), Reply::Error(error)) => {
                 let fields = json!({ "type": "error", "message": error.resp_message() });

@@ -27,7 +27,8 @@ pub struct Encoder {
 
 impl Encoder {
     pub fn new(request: &FeedRequest, protocol: Protocol) -> Encoder {
-        let (channel, has_marks) = (request.channel.clone(), request.has_marks);
+        let channel = request.channel.clone();
+        let has_marks = request.has_marks;
         Encoder { protocol, channel, has_marks, open_entry: None }
     }
 

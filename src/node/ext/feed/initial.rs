@@ -50,7 +50,8 @@ impl Views {
 
     /// `store` has the changes before index `from`. The thread must have been started.
     pub fn open(&self, store: &Store, keys: (Database, &[u8]), from: u64) -> InitialKeys {
-        let (view, prefix) = (Arc::new(Mutex::new(Some(store.clone()))), Bytes::from(keys.1));
+        let view = Arc::new(Mutex::new(Some(store.clone())));
+        let prefix = Bytes::from(keys.1);
         self.opened.send(Arc::clone(&view)).expect("the thread never ends");
         InitialKeys { view, database: keys.0, next_key: Some(prefix.clone()), prefix, from }
     }
@@ -60,7 +61,8 @@ impl InitialKeys {
     /// Reads the next keys, if the client `has_memory` for their size in bytes. The page reports no
     /// progress, because a feed cannot resume before its last key. `None` if the view is gone.
     pub fn read_if(&mut self, has_memory: impl FnOnce(usize) -> bool) -> Option<Page> {
-        let (keys, first) = ((self.database, &self.prefix[..]), self.next_key.as_ref()?);
+        let keys = (self.database, &self.prefix[..]);
+        let first = self.next_key.as_ref()?;
         let (mut changes, next_key) = self.view.lock().as_ref()?.list_as_events(keys, first);
         if !changes.is_empty() && !has_memory(changes.iter().map(|it| weight(it.bytes())).sum()) {
             return Some(Page { is_postponed: true, ..Page::default() });
@@ -86,8 +88,8 @@ fn run(node: &Node, opened: &Receiver<View>) {
         while !views.is_empty() {
             thread::sleep(CHECK_INTERVAL);
             views.extend(opened.try_iter().map(with_limit));
-            let (is_short, used_bytes) =
-                (gauge.measure().is_short_for(Pool::Entry), gauge.used_bytes());
+            let is_short = gauge.measure().is_short_for(Pool::Entry);
+            let used_bytes = gauge.used_bytes();
             let must_go = |(view, bytes_max): &mut (View, u64)| {
                 Arc::strong_count(view) == 1 || is_short && used_bytes > *bytes_max
             };

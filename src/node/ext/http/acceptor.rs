@@ -19,12 +19,14 @@ pub fn run(
     routes: &Arc<Routes>,
     tls: Option<&Arc<TlsCredentials>>,
 ) {
-    let (connections, warnings) = (Connections::new(connections_max), LogSampler::default());
+    let connections = Connections::new(connections_max);
+    let warnings = LogSampler::default();
     loop {
         let error = match listener.accept() {
             Accepted::Connection(socket, address) => {
                 let connection = connections.add(Arc::new(socket), address);
-                let (routes, tls) = (Arc::clone(routes), tls.cloned());
+                let routes = Arc::clone(routes);
+                let tls = tls.cloned();
                 let serve = move || exchange::run(&connection, &routes, tls.as_deref());
                 let thread = thread::Builder::new().name("http".to_owned());
                 let Err(error) = thread.stack_size(STACK_BYTES).spawn(serve) else { continue };

@@ -66,7 +66,8 @@ impl Connections {
         }
         let id = entries.last_key_value().map_or(0, |(last, _)| last + 1);
         let host = ClientHost::of(address.ip());
-        let (opened, state) = (Instant::now(), State::Running);
+        let opened = Instant::now();
+        let state = State::Running;
         entries.insert(id, Entry { host, socket: Arc::clone(&socket), opened, state });
         Registration { table: Arc::clone(self), id, address, socket }
     }
@@ -95,7 +96,8 @@ impl Registration {
     /// Runs `work`, which may block on the server, unless too many connections do. They get three
     /// quarters of the table, and one host gets half of what the other hosts have left of that.
     pub fn wait_for_server<R>(&self, work: impl FnOnce() -> R) -> Result<R, Response> {
-        let (mut entries, host) = (self.table.entries.lock(), ClientHost::of(self.address.ip()));
+        let mut entries = self.table.entries.lock();
+        let host = ClientHost::of(self.address.ip());
         let waiting = entries.values().filter(|it| it.state == State::WaitsForServer);
         let weight: usize = waiting.map(|it| if it.host == host { 2 } else { 1 }).sum();
         if weight >= self.table.max * 3 / 4 {

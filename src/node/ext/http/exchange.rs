@@ -26,10 +26,11 @@ fn serve(
     tls: Option<&TlsCredentials>,
 ) -> io::Result<()> {
     connection.socket.set_nodelay(true)?;
-    let (mut input, mut first) = (Socket::new(connection), [0]);
+    let mut input = Socket::new(connection);
+    let mut first = [0];
     input.read_exact(&mut first)?;
-    let (address, is_local) =
-        (connection.address, is_local(&connection.socket, connection.address));
+    let address = connection.address;
+    let is_local = is_local(&connection.socket, connection.address);
     let mut caller = Caller { address, is_local, is_encrypted: false, has_certificate: false };
     let respond = |request: Result<Request, Response>, caller, input: &mut dyn Read| match request {
         Ok(request) => {
@@ -47,7 +48,8 @@ fn serve(
     let mut session = ServerConnection::new(credentials.for_http()).map_err(io::Error::other)?;
     session.read_tls(&mut &first[..])?;
     let request = Request::read(&mut Stream::new(&mut session, &mut input))?;
-    (caller.is_encrypted, caller.has_certificate) = (true, session.peer_certificates().is_some());
+    caller.is_encrypted = true;
+    caller.has_certificate = session.peer_certificates().is_some();
     let response = respond(request, caller, &mut Stream::new(&mut session, &mut input));
     let mut output = Socket::new(connection);
     let mut stream = Stream::new(&mut session, &mut output);

@@ -38,7 +38,8 @@ pub struct Response {
 impl Request {
     /// Reads a request's head. The inner error is the response to an invalid one.
     pub fn read(input: &mut dyn Read) -> io::Result<Result<Request, Response>> {
-        let (mut head, mut buffer) = (Vec::new(), [0; READ_BYTES]);
+        let mut head = Vec::new();
+        let mut buffer = [0; READ_BYTES];
         while head.len() < HTTP_HEAD_BYTES_MAX {
             let wanted = READ_BYTES.min(HTTP_HEAD_BYTES_MAX - head.len());
             match input.read(&mut buffer[..wanted]) {

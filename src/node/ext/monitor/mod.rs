@@ -65,7 +65,8 @@ impl Monitors {
     /// Shows a request to every monitor. `arguments` come from [`excerpt`].
     pub(super) fn publish(&self, database: Database, address: &str, arguments: &[Bytes]) {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let (seconds, micros) = (time.as_secs(), time.subsec_micros());
+        let seconds = time.as_secs();
+        let micros = time.subsec_micros();
         let mut line = format!("{seconds}.{micros:06} [{} {address}]", database.number());
         arguments.iter().for_each(|argument| append_quoted(argument, &mut line));
         let line = Bytes::from(line);

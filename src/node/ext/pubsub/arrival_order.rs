@@ -121,7 +121,8 @@ impl PollTurns {
 
 fn is_busy(client: &Client) -> bool {
     // In this order, because a turn begins and then its read empties the socket.
-    let (has_input, is_in_turn) = (client.socket.has_input(), client.turns.get() % 2 == 1);
+    let has_input = client.socket.has_input();
+    let is_in_turn = client.turns.get() % 2 == 1;
     // Two publishers must not wait for each other.
     let is_publishing = |it: &mut Connection| it.with_subscriber(|it, _| it.is_publishing);
     let is_held_up =

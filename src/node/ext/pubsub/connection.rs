@@ -106,7 +106,8 @@ impl Subscriber {
         view: View,
     ) -> (Option<Slot>, Proposal) {
         self.number += 1;
-        let (client, number) = (view.id.0, self.number);
+        let client = view.id.0;
+        let number = self.number;
         if view.replies.has_write_from(self.last_change.map_or(Slot(0), |it| Slot(it.0 + 1))) {
             self.writes_end = Some(view.replies.next_slot());
         }
@@ -179,7 +180,8 @@ impl Subscriber {
     /// The change with this number has been applied. Returns `false` if the connection has given up
     /// on it, in which case the caller must have its subscriptions removed.
     pub fn confirm(&mut self, number: u64, view: &mut View) -> bool {
-        let (is_closed, pending) = (view.is_closed, &mut self.pending);
+        let is_closed = view.is_closed;
+        let pending = &mut self.pending;
         let at = pending.binary_search_by_key(&number, |it| it.number).ok().filter(|_| !is_closed);
         let Some(pending) = at.map(|at| &mut pending[at]) else { return false };
         let Some(confirmation) = pending.confirmation.take() else { return false };

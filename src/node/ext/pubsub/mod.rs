@@ -45,7 +45,8 @@ use crate::server::gateway::ClientId;
 const BACKLOG_WAIT_MAX: Duration = Duration::from_millis(250);
 
 pub fn start(setup: &Setup) -> PubSub {
-    let ((has_items, items), (has_closed, closed)) = (notifier(), notifier());
+    let (has_items, items) = notifier();
+    let (has_closed, closed) = notifier();
     PubSub {
         status: Arc::new(PubSubStatus { host: setup.host, ..PubSubStatus::default() }),
         names: Default::default(),
@@ -188,7 +189,8 @@ impl PubSub {
 
     /// Moves the messages and the changes of subscriptions from `events` to the queue.
     fn append(&self, events: &mut Vec<Event>, machine: &StateMachine, restored_at: Option<u64>) {
-        let (channels, offset) = (machine.channels(), machine.cluster().index_offset());
+        let channels = machine.channels();
+        let offset = machine.cluster().index_offset();
         let host_of = |event: &Event| match &event.effect {
             Effect::Subscriptions(change) => Some(change.host),
             _ => None,
@@ -207,7 +209,8 @@ impl PubSub {
         let mut queue = self.queue.lock();
         let mut restore = restored_at;
         // A batch is admitted whole, so that one large entry does not overflow the queue.
-        let (is_full, earlier_bytes) = (self.is_full(), queue.bytes);
+        let is_full = self.is_full();
+        let earlier_bytes = queue.bytes;
         if !is_full {
             queue.full_since = None;
         }
@@ -256,7 +259,8 @@ impl Queue {
     fn push_gap(&mut self, mut event: Event) {
         let last = self.items.last();
         if !matches!(last, Some(Item::Event(Event { effect: Effect::MessageGap, .. }))) {
-            (event.key, event.effect) = (Default::default(), Effect::MessageGap);
+            event.key = Default::default();
+            event.effect = Effect::MessageGap;
             self.items.push(Item::Event(event));
         }
     }

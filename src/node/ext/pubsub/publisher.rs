@@ -78,7 +78,8 @@ impl Round {
             let delivery = Delivery::Message(self.pushes.len(), number);
             self.deliveries.entry(client).or_default().push(delivery);
         }
-        (self.count, self.bytes) = (self.count + listeners.len(), self.bytes + push.heap_bytes());
+        self.count = self.count + listeners.len();
+        self.bytes = self.bytes + push.heap_bytes();
         self.pushes.push((index, push));
     }
 }
@@ -93,7 +94,10 @@ pub fn run(node: &Arc<Node>, wakeups: &Wakeups) {
 
 impl Publisher {
     pub fn new(node: &Arc<Node>) -> Publisher {
-        let ((index, round, write_buffer), now) = (Default::default(), clock::now());
+        let index = Default::default();
+        let round = Default::default();
+        let write_buffer = Default::default();
+        let now = clock::now();
         let node = Arc::clone(node);
         Publisher { node, index, round, write_buffer, checked_at: now, leaderless_at: now }
     }
@@ -201,13 +205,15 @@ impl Publisher {
     fn finish_round(&mut self) {
         let Round { pushes, deliveries, .. } = mem::take(&mut self.round);
         let node = Arc::clone(&self.node);
-        let (clients, pubsub) = (&node.clients, &node.pubsub);
+        let clients = &node.clients;
+        let pubsub = &node.pubsub;
         iter::zip(&pubsub.names, self.index.counts())
             .for_each(|(it, n)| it.store(n as u64, Relaxed));
         let limit = BacklogLimit::Share(node.memory.share_bytes(clients));
         for (id, deliveries) in deliveries {
             let client = clients.get(id);
-            let (mut messages, mut is_abandoned) = (0, false);
+            let mut messages = 0;
+            let mut is_abandoned = false;
             let mut deliver = |subscriber: &mut Subscriber, mut view: View| {
                 view.replies.meter.set_time(clock::now());
                 let is_too_slow = !pushes.is_empty() && view.replies.is_too_slow(limit);

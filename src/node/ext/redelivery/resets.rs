@@ -149,7 +149,8 @@ mod tests {
 
     /// Delivers one job to connections that are opened and answered at these seconds.
     fn limits_reached(deliveries: &[(u64, u64)]) -> Vec<bool> {
-        let (mut counts, start) = (ResetCounts::default(), Instant::now());
+        let mut counts = ResetCounts::default();
+        let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         deliveries.iter().map(|it| counts.reaches_limit(7, at(it.0), at(it.1))).collect()
     }
@@ -162,7 +163,8 @@ mod tests {
 
     #[test]
     fn the_counts_are_limited_by_their_bytes_and_the_last_stays() {
-        let (mut counts, now) = (ResetCounts::default(), Instant::now());
+        let mut counts = ResetCounts::default();
+        let now = Instant::now();
         for job in 0..100 {
             counts.push_key(job, vec![b'k'; 10_000]);
             counts.reaches_limit(job, now, now);

@@ -163,7 +163,8 @@ pub fn wait_until_settled(node: &Node, index: Index) -> Index {
     let deadline = Instant::now() + BACKUP_WAIT_MAX;
     while node.redelivery.settler.is_started() {
         let machine = node.state_machine.lock();
-        let (applied, held) = (Index(machine.applied_index()), machine.held_pops());
+        let applied = Index(machine.applied_index());
+        let held = machine.held_pops();
         let visible_index = index.0 + machine.cluster().index_offset();
         drop(machine);
         let has_earlier =

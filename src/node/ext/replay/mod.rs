@@ -56,7 +56,8 @@ impl Replay {
 
 impl BatchTimer {
     pub fn exclude<T>(&mut self, work: impl FnOnce() -> T) -> T {
-        let (start, result) = (clock::now(), work());
+        let start = clock::now();
+        let result = work();
         self.since += clock::since(start);
         result
     }

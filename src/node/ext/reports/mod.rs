@@ -31,7 +31,8 @@ pub fn collect_problems(node: &Node) -> Vec<Problem> {
 
 /// The use and the limit of each pool of memory. `server` has the numbers that need its mutex.
 pub fn memory_pools(node: &Node, server: memory::ServerBytes) -> Vec<memory::PoolReport> {
-    let (memory, gauge) = (&node.memory, &node.memory.gauge);
+    let memory = &node.memory;
+    let gauge = &node.memory.gauge;
     let store_bytes = server.store_bytes.min(gauge.plan.bytes(Pool::Store));
     let state = memory.state_bytes(&node.state_machine);
     memory.report(|pool| match pool {

@@ -80,7 +80,8 @@ impl AppliedScripts {
                 StopReason::Memory => "limits.entry_memory_bytes",
                 StopReason::Reply => "the limit on the size of a reply",
             };
-            let (digest, user) = (script.digest, script.user);
+            let digest = script.digest;
+            let user = script.user;
             let line = format!("script {digest} of user \"{user}\" has reached {limit}");
             if let Some(times) = self.stops.count(&line, Instant::now()) {
                 log::warn!("{line} and was undone (occurrence {times})");

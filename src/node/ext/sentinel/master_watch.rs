@@ -60,7 +60,8 @@ impl MasterWatch {
             self.is_down |= !expects_leader;
             return old.filter(|_| self.is_down && !was_down).map(MasterChange::Down);
         };
-        (self.master, self.is_down) = (Some((id, new.clone())), false);
+        self.master = Some((id, new.clone()));
+        self.is_down = false;
         match old? {
             old if old != new => Some(MasterChange::Switched { old, new }),
             _ => was_down.then_some(MasterChange::Up(new)),

@@ -133,7 +133,8 @@ pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
     let mut silent = node.links.ids();
     silent.retain(|peer| problems::peers::silence(node, *peer).is_some());
     let (myself, role, master, voters, epoch) = node.server.read(|server| {
-        let (raft, leader) = (server.raft(), live_leader(server));
+        let raft = server.raft();
+        let leader = live_leader(server);
         let status = raft.status();
         let sighting = |id: ServerId| {
             let progress = status.peers.iter().find(|peer| peer.id == id);
@@ -173,7 +174,8 @@ pub fn topology(node: &Node, is_sentinel_port: bool) -> Topology {
 /// `None` if the server's addresses are not known here.
 fn instance(node: &Node, &Sighting { id, is_up, offset }: &Sighting) -> Option<Instance> {
     let Member { client, peer, .. } = node.peers.member(id)?;
-    let (endpoint, peer_port) = (Endpoint::of(&client), Endpoint::of(&peer).port);
+    let endpoint = Endpoint::of(&client);
+    let peer_port = Endpoint::of(&peer).port;
     let sentinel = node.peers.sentinel_address(id).as_deref().map(Endpoint::of);
     let id = node_id(&node.config.cluster, id.0);
     Some(Instance { id, endpoint, sentinel, peer_port, is_up, offset })

@@ -81,7 +81,8 @@ pub enum Failure {
 impl Handshake {
     /// A connection from which nothing has been read.
     pub fn new(socket: TcpStream, address: SocketAddr, started: Instant) -> Handshake {
-        let (stage, unsent) = (Stage::Silent, Vec::new());
+        let stage = Stage::Silent;
+        let unsent = Vec::new();
         Handshake {
             address,
             started,
@@ -165,7 +166,9 @@ impl Handshake {
             let _ = send_nonblocking(&self.socket, USE_TLS);
         }
         let _ = self.socket.shutdown(Shutdown::Write);
-        (self.stage, self.received_bytes, self.unsent) = (Stage::Refused, 0, Vec::new());
+        self.stage = Stage::Refused;
+        self.received_bytes = 0;
+        self.unsent = Vec::new();
     }
 
     fn discard_input(&mut self) -> io::Result<Step> {

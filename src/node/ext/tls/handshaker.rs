@@ -52,7 +52,8 @@ pub fn start(
     let settings = config.tls.as_ref().filter(|tls| tls.clients != TlsMode::Off);
     let Some((tls, credentials)) = settings.zip(credentials) else { return Ok(None) };
     let failure = |source| ServeError::System { doing: "creating a poller", source };
-    let (poll, (connections, queue)) = (Poll::new().map_err(failure)?, unbounded());
+    let poll = Poll::new().map_err(failure)?;
+    let (connections, queue) = unbounded();
     let shared = Arc::new(Handshakes {
         credentials: Arc::clone(credentials),
         timeout: Duration::from_millis(tls.handshake_ms),
@@ -159,7 +160,8 @@ impl Handshaker {
     /// The handshake that must end first, the time that it has left, and why it fails then.
     fn next_deadline(&self) -> Option<(Token, Duration, Failure)> {
         let Handshakes { timeout, pending_max, .. } = &*self.shared;
-        let (now, pending_max) = (self.now(), pending_max());
+        let now = self.now();
+        let pending_max = pending_max();
         let time_left =
             |token, age_max: Duration| age_max.saturating_sub(now - self.pending[&token].started);
         let oldest = *self.pending.first_key_value()?.0;
@@ -177,7 +179,8 @@ impl Handshaker {
 
     fn register(&mut self, handshake: Handshake) {
         self.last_token.0 += 1;
-        let (token, interest) = (self.last_token, Interest::READABLE | Interest::WRITABLE);
+        let token = self.last_token;
+        let interest = Interest::READABLE | Interest::WRITABLE;
         let mut source = SourceFd(&handshake.socket.as_raw_fd());
         match self.poll.registry().register(&mut source, token, interest) {
             Ok(()) => {
@@ -193,7 +196,8 @@ impl Handshaker {
 
     fn advance(&mut self, token: Token) {
         let Some(handshake) = self.pending.get_mut(&token) else { return };
-        let (began, group) = (Instant::now(), Group::of(handshake));
+        let began = Instant::now();
+        let group = Group::of(handshake);
         let step = handshake.advance(&self.shared.credentials);
         if handshake.has_answered && !group.is_answered {
             self.signing_time += began.elapsed();

@@ -90,7 +90,8 @@ pub fn problems(node: &Node, out: &mut Vec<Problem>) {
 /// Peers check only the place in a certificate. So a server on a new host joins with its
 /// predecessor's certificate, and the clients of Sentinel would fail only once it leads.
 fn name_problem(config: &ServerConfig, credentials: &TlsCredentials) -> Option<Problem> {
-    let (id, host) = (place(config.id), host(&config.member().client).trim_matches(['[', ']']));
+    let id = place(config.id);
+    let host = host(&config.member().client).trim_matches(['[', ']']);
     (config.client_tls() != TlsMode::Off && credentials.lacks_name(host)).then(|| {
         let what = format!("clients reject this server's certificate, which does not name {host}");
         let command = format!("raft-server certs --renew --id {id} --host {host}");

@@ -49,7 +49,9 @@ impl<'a, 'node, O> TrackingObserver<'a, 'node, O> {
             });
             origins.collect()
         });
-        let (requester, flushes_before, is_restoring) = (None, None, false);
+        let requester = None;
+        let flushes_before = None;
+        let is_restoring = false;
         Self { inner, invalidator, origins, requester, flushes_before, is_restoring, keys_read: 0 }
     }
 

@@ -129,7 +129,8 @@ impl AddressBook {
 
     /// Takes what a server has said about itself in a handshake.
     pub(crate) fn hear(&mut self, server: u32, addresses: Addresses, pinned_at: Option<u64>) {
-        let (is_pinned, revision) = (pinned_at.is_some(), pinned_at.unwrap_or(0));
+        let is_pinned = pinned_at.is_some();
+        let revision = pinned_at.unwrap_or(0);
         let mut listing = Listing { server, addresses, is_pinned, is_removed: false };
         match self.cache.places.get(&place(server)) {
             Some(known) if known.server > server => {}

@@ -90,7 +90,8 @@ const FILE: &str = r#"
 /// Joins `blue~x` as `server`, which is pinned to the host `pinned`, and configures its place.
 fn joined(server: u32) -> (TempDir, ServerConfig) {
     let root = tempfile::tempdir().expect("a temporary directory");
-    let (file, data) = (root.path().join("cluster.toml"), root.path().join("data"));
+    let file = root.path().join("cluster.toml");
+    let data = root.path().join("data");
     fs::write(&file, FILE).expect("a writable directory");
     let flags = ConfigOverrides {
         config: Some(file),
@@ -102,7 +103,8 @@ fn joined(server: u32) -> (TempDir, ServerConfig) {
         ServerConfig::load(&flags, &ConfigOverrides::default(), false, unlisted).expect("valid")
     };
     let first = load(&|_, _| Some(at("placeholder"))).with_identity("blue~x", server);
-    let (cluster_id, server_id) = (first.cluster.clone(), ServerId(server));
+    let cluster_id = first.cluster.clone();
+    let server_id = ServerId(server);
     let identity = ExpectedIdentity { cluster_id, server_id, membership: Vec::new() };
     directory::init(&first.data, &identity).expect("a writable directory");
     write_cache(&first, [listing(server, "pinned", true)]).expect("a writable directory");
@@ -129,8 +131,10 @@ fn a_server_takes_its_ids_and_its_pinned_addresses_from_its_directory() {
 #[test]
 fn the_directory_of_another_place_or_cluster_is_not_adopted() {
     let (_root, config) = joined(1002);
-    let (mut other_place, mut other_cluster) = (config.clone(), config);
-    (other_place.id, other_cluster.cluster) = (3, "green".to_owned());
+    let mut other_place = config.clone();
+    let mut other_cluster = config;
+    other_place.id = 3;
+    other_cluster.cluster = "green".to_owned();
     for other in [other_place, other_cluster] {
         assert_eq!(adopt(&other), other);
     }

@@ -87,7 +87,8 @@ impl Authenticator {
         loop {
             let next_verdict = self.verdicts.keys().next().map_or(next_check, |(at, _)| *at);
             let timeout = next_check.min(next_verdict).saturating_duration_since(Instant::now());
-            let (mut arrived, mut hashed) = (Vec::new(), None);
+            let mut arrived = Vec::new();
+            let mut hashed = None;
             // Unlike `Select::ready`, this sleeps without first yielding the processor.
             select! {
                 recv(attempts) -> attempt => arrived.extend(attempt),
@@ -159,7 +160,8 @@ impl Authenticator {
             Lookup::Wrong => return Check::Wrong,
             Lookup::Unknown => return Check::Unknown(user.id(), user.passwords().to_vec()),
         };
-        let (rights, is_confirmed) = (Arc::clone(rights), *is_confirmed);
+        let rights = Arc::clone(rights);
+        let is_confirmed = *is_confirmed;
         Check::Right(LoginVerdict::Accepted { rights, password, is_confirmed })
     }
 
@@ -190,10 +192,12 @@ impl Authenticator {
 
     /// Lets the attempt wait for the slow hashes that compare it with `stored`.
     fn hash(&mut self, pending: Pending, user_id: Option<u64>, stored: Vec<PasswordHash>) {
-        let (auth, attempt) = (Arc::clone(&self.node.auth), &pending.attempt);
+        let auth = Arc::clone(&self.node.auth);
+        let attempt = &pending.attempt;
         let key = self.job_key(attempt, &stored);
         if !self.hashing.contains_key(&key) {
-            let (password, is_retry) = (attempt.password, attempt.is_retry);
+            let password = attempt.password;
+            let is_retry = attempt.is_retry;
             let hashed = self.hashed.0.clone();
             let job = Box::new(move || {
                 let is_right = auth.cache.verify(&password, &stored);
@@ -284,7 +288,8 @@ impl Authenticator {
 
     /// With authentication, the last few connections are for administrators, on any host.
     fn has_only_reserved_places(&self) -> bool {
-        let (clients, auth) = (&self.node.clients, &self.node.auth);
+        let clients = &self.node.clients;
+        let auth = &self.node.auth;
         let is_full = |users| users + CONNECTIONS_FOR_OPERATORS >= clients.connections_max;
         // The estimate is cheap, but includes evicted connections that their drivers have yet to
         // remove.
@@ -298,7 +303,8 @@ impl Authenticator {
     }
 
     fn check_deadlines(&mut self) {
-        let (node, now) = (Arc::clone(&self.node), Instant::now());
+        let node = Arc::clone(&self.node);
+        let now = Instant::now();
         for client in node.auth.unauthenticated.overdue(now) {
             let Some(client) = node.clients.get(client) else { continue };
             match client.with_connection(|connection| connection.time_out_authentication(now)) {

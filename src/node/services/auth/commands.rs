@@ -31,7 +31,8 @@ pub fn execute(node: &Node, client: &Client, command: &AclCommand) -> Reply {
         AclCommand::List => show(&|accounts| acl::render::list(&accounts.users)),
         AclCommand::Users => show(&|accounts| acl::render::user_names(&accounts.users)),
         AclCommand::DryRun { user, arguments } => show(&|accounts| {
-            let (users, arguments) = (&accounts.users, arguments.clone());
+            let users = &accounts.users;
+            let arguments = arguments.clone();
             client.with_connection(|it| it.session().acl_dry_run(users, user, arguments))
         }),
         AclCommand::GeneratePassword { bits } => {

@@ -201,7 +201,8 @@ mod tests {
 
     #[test]
     fn the_rights_follow_every_change_among_many_users() {
-        let (mut users, mut random) = (Users::default(), fastrand::Rng::with_seed(1));
+        let mut users = Users::default();
+        let mut random = fastrand::Rng::with_seed(1);
         let mut accounts = Accounts::new(users.clone(), None, None);
         let name = |number: u32| Bytes::from(format!("user{number}"));
         for index in 1..3_000 {

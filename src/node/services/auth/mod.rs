@@ -155,8 +155,8 @@ impl Auth {
         timeout: Duration,
         threads: &Spawner<Node>,
     ) -> Auth {
-        let ((attempts, arrivals), (reset_check, sighups)) =
-            (bounded(ATTEMPT_QUEUE_MAX), notifier());
+        let (attempts, arrivals) = bounded(ATTEMPT_QUEUE_MAX);
+        let (reset_check, sighups) = notifier();
         let directory = Directory::new(recovered, password_file.hash_in_force());
         let cache = PasswordCache::new();
         if let PasswordFile::Read { password, hash } = &password_file {
@@ -219,7 +219,9 @@ impl Auth {
         timeout: Duration,
     ) -> Option<LoginVerdict> {
         let caller = self.own_logins.register();
-        let (user, password, received) = (user.into(), Digest::of(password), Instant::now());
+        let user = user.into();
+        let password = Digest::of(password);
+        let received = Instant::now();
         let attempt =
             Attempt { client: caller.id, address, user, password, is_retry: false, received };
         self.submit(attempt).then(|| caller.wait(timeout))?

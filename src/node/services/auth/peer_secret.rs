@@ -68,8 +68,8 @@ fn run(node: &Node) {
     loop {
         let is_early = node.started.elapsed() < EARLY_PERIOD;
         thread::sleep(if is_early { EARLY_INTERVAL } else { LATER_INTERVAL });
-        let (accounts, is_committed) =
-            (node.auth.directory.current(), !node.auth.has_recovered_users());
+        let accounts = node.auth.directory.current();
+        let is_committed = !node.auth.has_recovered_users();
         let may_propose = node.server.read(|it| it.raft().is_leader());
         let change = match accounts.users.peer_secret() {
             _ if !is_committed || accounts.is_provisional => continue,

@@ -33,7 +33,8 @@ pub fn publish(node: &Node, machine: &StateMachine) {
     node.auth.prepare_for_logins();
     node.settings.advance_generation();
     node.auth.cache.retain(&accounts.users);
-    let (clients, now) = (node.clients.all(), clock::now());
+    let clients = node.clients.all();
+    let now = clock::now();
     for client in &clients {
         client.with_connection(|connection| connection.follow_users(now));
         if client.with_connection(|connection| connection.is_closed()) {

@@ -45,7 +45,9 @@ pub struct Conditions {
 
 pub fn start(setup: &Setup) -> Conditions {
     let reporter = setup.threads.lazy(THREAD, |node| run(node));
-    let (has_queued_logins, is_fragmented, reports) = Default::default();
+    let has_queued_logins = Default::default();
+    let is_fragmented = Default::default();
+    let reports = Default::default();
     Conditions { has_queued_logins, is_fragmented, reports, reporter }
 }
 

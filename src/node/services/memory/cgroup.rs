@@ -28,7 +28,8 @@ struct Mount {
 /// The limit in bytes, or `None` if there is none. `root` is `/` except in tests.
 pub fn memory_limit_bytes(root: &Path) -> Option<u64> {
     let read = |name| Some(String::from_utf8_lossy(&fs::read(root.join(name)).ok()?).into_owned());
-    let (cgroups, mounts) = (read("proc/self/cgroup")?, read("proc/self/mountinfo")?);
+    let cgroups = read("proc/self/cgroup")?;
+    let mounts = read("proc/self/mountinfo")?;
     let limit = |mount: Mount| {
         let top = root.join(mount.point.strip_prefix("/").ok()?);
         // If the cgroup is outside the mount, as after `nsenter`, only the mount's limit is known.

@@ -70,7 +70,8 @@ impl Defragmenter {
 
 /// Never returns. `pause` does the thread's other work for the given time.
 pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
-    let (shared, gauge) = (&node.memory.defragmenter, &node.memory.gauge);
+    let shared = &node.memory.defragmenter;
+    let gauge = &node.memory.gauge;
     let mut state = Fragmentation::default();
     loop {
         pause(CHECK_INTERVAL);
@@ -83,7 +84,9 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
                 slow_read_bytes: pools[Pool::SlowReads as usize].used_bytes,
             }
         };
-        let (counts, memory, now) = (count(), gauge.measure(), Instant::now());
+        let counts = count();
+        let memory = gauge.measure();
+        let now = Instant::now();
         let uncounted_bytes = counts.uncounted_bytes;
         node.conditions.is_fragmented.store(state.observe(&memory, counts, now), Relaxed);
 
@@ -112,22 +115,26 @@ pub(super) fn run(node: &Node, pause: &dyn Fn(Duration)) {
 /// Defragments during a start, which applies the journal before the reclaimer exists. Call the
 /// result after each entry.
 pub fn during_start(gauge: Gauge) -> impl FnMut(&mut StateMachine) {
-    let (mut baseline_bytes, mut checked_bytes, mut checked_index) = (u64::MAX, 0, 0);
+    let mut baseline_bytes = u64::MAX;
+    let mut checked_bytes = 0;
+    let mut checked_index = 0;
     move |machine| {
-        let (store_bytes, index) = (machine.memory_bytes(), machine.applied_index());
+        let store_bytes = machine.memory_bytes();
+        let index = machine.applied_index();
         if store_bytes.abs_diff(checked_bytes) < CHANGE_BYTES
             && index < checked_index + CHECK_ENTRIES
         {
             return;
         }
-        (checked_bytes, checked_index) = (store_bytes, index);
+        checked_bytes = store_bytes;
+        checked_index = index;
         let uncounted_bytes = || gauge.used_bytes().saturating_sub(store_bytes);
         let after_collecting = || {
             mimalloc::collect(true);
             uncounted_bytes()
         };
-        let (bytes, gain_bytes) =
-            (uncounted_bytes(), least_gain_bytes(&gauge.measure(), store_bytes));
+        let bytes = uncounted_bytes();
+        let gain_bytes = least_gain_bytes(&gauge.measure(), store_bytes);
         baseline_bytes = baseline_bytes.min(bytes);
         if bytes > baseline_bytes + gain_bytes && after_collecting() > baseline_bytes + gain_bytes {
             let mut cursor = DefragmentCursor::default();
@@ -140,7 +147,8 @@ pub fn during_start(gauge: Gauge) -> impl FnMut(&mut StateMachine) {
 }
 
 fn wait_for_change(node: &Node, pause: &dyn Fn(Duration)) {
-    let (gauge, start) = (&node.memory.gauge, Instant::now());
+    let gauge = &node.memory.gauge;
+    let start = Instant::now();
     let bytes = gauge.used_bytes();
     while start.elapsed() < QUIET_INTERVAL && gauge.used_bytes().abs_diff(bytes) < CHANGE_BYTES {
         pause(CHECK_INTERVAL);
@@ -154,15 +162,18 @@ fn run_pass(node: &Node, collect_bytes: u64, pause: &dyn Fn(Duration)) -> (Durat
     // Copies take memory before their old pages are empty. They may use half of the margin.
     let used_bytes_max =
         gauge.used_bytes() + gauge.measure().free_bytes() + gauge.plan.bytes(Pool::Process) / 2;
-    let (mut cursor, mut copying_time) = (DefragmentCursor::default(), Duration::ZERO);
-    let (mut is_complete, mut met_slow_read) = (false, false);
+    let mut cursor = DefragmentCursor::default();
+    let mut copying_time = Duration::ZERO;
+    let mut is_complete = false;
+    let mut met_slow_read = false;
     gauge.is_defragmenting.store(true, Relaxed);
     while !is_complete {
         if gauge.snapshots.is_running() {
             pause(CHECK_INTERVAL / 10); // the snapshot shares the whole store
             continue;
         }
-        let (mut machine, start) = (node.state_machine.lock(), Instant::now());
+        let mut machine = node.state_machine.lock();
+        let start = Instant::now();
         met_slow_read |= gauge.has_slow_reads();
         is_complete = machine.defragment(&mut cursor, STEP_BYTES);
         copying_time += start.elapsed();

@@ -40,7 +40,8 @@ pub struct Enforcer {
 }
 
 pub fn run(node: &Node, wakeups: &Wakeups) {
-    let (budget, mut enforcer) = (&node.memory.budget, Enforcer::default());
+    let budget = &node.memory.budget;
+    let mut enforcer = Enforcer::default();
     loop {
         wakeups.wait_timeout(if budget.waiting() > 0 { POLL_INTERVAL } else { SAMPLE_INTERVAL });
         enforcer.step(node, Instant::now());
@@ -90,8 +91,10 @@ impl Enforcer {
 }
 
 fn may_overdraw(node: &Node) -> bool {
-    let (budget, gauge) = (&node.memory.budget, &node.memory.gauge);
-    let (entry_bytes, slow_bytes) = (gauge.plan.bytes(Pool::Entry), budget.load().slow_bytes);
+    let budget = &node.memory.budget;
+    let gauge = &node.memory.gauge;
+    let entry_bytes = gauge.plan.bytes(Pool::Entry);
+    let slow_bytes = budget.load().slow_bytes;
     budget.waiting() == 0
         || gauge.admits_large(needed_for_overdraft(entry_bytes, slow_bytes as u64))
 }
@@ -146,7 +149,8 @@ fn grant_reservations(node: &Node) -> bool {
 /// Returns whether it evicted any.
 fn evict_stalled(node: &Node, now: Instant, timeout: Duration) -> bool {
     let budget = &node.memory.budget;
-    let (evictions, mut stalled) = (budget.evictions(), Vec::new());
+    let evictions = budget.evictions();
+    let mut stalled = Vec::new();
     budget.follow(&node.memory.gauge.measure());
     for client in node.clients.all() {
         let (stall, is_due) =

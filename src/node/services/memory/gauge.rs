@@ -146,7 +146,8 @@ pub fn resident_bytes(statm: Option<&File>) -> u64 {
     let length = statm.and_then(|file| file.read_at(&mut text, 0).ok());
     let mut fields = text[..length.unwrap_or(0)].split(|byte| *byte == b' ').skip(1);
     let mut pages = || fields.next().and_then(parse_integer).unwrap_or(0).unsigned_abs();
-    let (resident, of_files) = (pages(), pages());
+    let resident = pages();
+    let of_files = pages();
     resident.saturating_sub(of_files) * rustix::param::page_size() as u64
 }
 

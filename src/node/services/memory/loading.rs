@@ -99,7 +99,8 @@ fn is_store_within_plan(node: &Node) -> bool {
     let plan = &node.memory.gauge.plan;
     let own_bytes = plan.bytes(Pool::Store).min(plan.memory_bytes / 3 * 2);
     node.server.read(|server| {
-        let (voters, records) = (server.raft().membership(), server.cluster().member_budgets());
+        let voters = server.raft().membership();
+        let records = server.cluster().member_budgets();
         voters.servers().filter_map(|it| records.store_bytes(it.0)).any(|it| it <= own_bytes)
     })
 }
@@ -144,7 +145,8 @@ pub fn replace_state(node: &Node, id: SnapshotId, load: Loader) -> MutexGuard<'_
 /// Only what the system enforces stops the load, and not the plan: whatever a server has stored
 /// must open again, also after another server has been configured for its host.
 pub fn load(gauge: &Gauge, file: &SnapshotFile<RealDisk>) -> Result<StateMachine, LoadError> {
-    let (limit_bytes, start_bytes) = (available::hard_limit_bytes(), gauge.used_bytes());
+    let limit_bytes = available::hard_limit_bytes();
+    let start_bytes = gauge.used_bytes();
     let later_bytes = file.header().keys * INDEX_BYTES_PER_KEY + gauge.plan.bytes(Pool::Process);
     let fits = || gauge.used_bytes() + later_bytes <= limit_bytes;
     state_file::build_while(file.read()?, &mut |read_bytes| {

@@ -129,7 +129,8 @@ pub fn start(
     count_pools: CountPools,
 ) -> Result<Memory, ServeError> {
     let new_gauge = if setup.is_simulated() { Gauge::unmeasured } else { Gauge::new };
-    let (gauge, (notify_enforcer, wakeups)) = (Arc::new(new_gauge(setup.plan.clone())), notifier());
+    let gauge = Arc::new(new_gauge(setup.plan.clone()));
+    let (notify_enforcer, wakeups) = notifier();
     let is_explicit = setup.config.limits.client_memory_bytes > 0;
     Ok(Memory {
         budget: ClientBudget::new(setup.limit(Pool::Clients), is_explicit, notify_enforcer, &gauge),
@@ -149,7 +150,8 @@ pub fn start(
 
 /// While memory is spare, the log keeps a longer tail, and the entries that a member lacks.
 pub fn lend_to_log(node: &Node) {
-    let (plan, set_tail_bytes) = (&node.memory.gauge.plan, node.config.storage.log_tail_bytes);
+    let plan = &node.memory.gauge.plan;
+    let set_tail_bytes = node.config.storage.log_tail_bytes;
     let tail_bytes_max = set_tail_bytes.min(plan.memory_bytes / LOG_TAIL_DIVISOR);
     node.server.take(|server| {
         let bytes = node.memory.log.bytes_max(ServerBytes::of(server).log_bytes as usize) as u64;
@@ -215,8 +217,8 @@ pub struct PoolReport {
 impl Memory {
     pub fn tick(&self) {
         self.slow_reads.tick();
-        let (memory, wanted_bytes) =
-            (self.gauge.measure(), self.gauge.wanted_bytes.swap(0, Relaxed));
+        let memory = self.gauge.measure();
+        let wanted_bytes = self.gauge.wanted_bytes.swap(0, Relaxed);
         self.shares.tick(memory.spare_bytes(wanted_bytes.max(memory.plan.bytes(Pool::Entry))));
         self.budget.follow(&memory);
         self.enforcer.start_if(|| self.budget.needs_enforcer());

@@ -41,7 +41,8 @@ pub fn must_wait(node: &Node, is_simple: bool, tasks: &VecDeque<Task>) -> bool {
     if !has_work && budget.used_bytes() <= budget.limit_bytes / 2 {
         return false;
     }
-    let (memory, log_bytes) = (gauge.measure(), || node.server.read(|it| it.reloaded_log_bytes()));
+    let memory = gauge.measure();
+    let log_bytes = || node.server.read(|it| it.reloaded_log_bytes());
     let batch = NextBatch {
         is_simple,
         is_bounded: memory.must_clients_free(gauge.plan.bytes(Pool::Entry))

@@ -29,7 +29,8 @@ pub fn problems(node: &Node, out: &mut Vec<Problem>) {
     let excess = node.memory.gauge.plan.warning();
     out.extend(excess.map(|(what, advice)| Problem::warning("memory-settings", what, advice)));
 
-    let (open, allowed) = (node.clients.count(), node.clients.connections_max);
+    let open = node.clients.count();
+    let allowed = node.clients.connections_max;
     let wanted = node.config.limits.connections;
     if is_nearly_full(open as u64, allowed as u64) {
         let what = format!("{open} of at most {allowed} client connections are open");
@@ -63,7 +64,8 @@ fn is_nearly_full(used: u64, limit: u64) -> bool {
 }
 
 fn full_store(server: &Server) -> Option<Problem> {
-    let (used, limit) = (server.store_memory_bytes(), server.gateway().options().store_bytes_max);
+    let used = server.store_memory_bytes();
+    let limit = server.gateway().options().store_bytes_max;
     let advice = "delete keys, or add memory and raise [limits] store_bytes on every server";
     if server.gateway().store_is_full() {
         let what = format!(
@@ -103,7 +105,8 @@ fn full_databases(server: &Server) -> Vec<Problem> {
 
 /// The leader reports them too, because such a replica may have run out of memory already.
 fn small_read_replicas(server: &Server) -> Vec<Problem> {
-    let (raft, limits) = (server.raft(), server.cluster().member_budgets());
+    let raft = server.raft();
+    let limits = server.cluster().member_budgets();
     let problem = |id: ServerId| {
         let needed = raft.membership().servers().filter_map(|it| limits.store_bytes(it.0)).min()?;
         let limit = limits.store_bytes(id.0).filter(|it| *it < needed && needed < u64::MAX)?;

@@ -48,7 +48,8 @@ impl Reclaimer {
     /// Queues the garbage, or frees it on the calling thread if the pool is full. A pool that is
     /// not full accepts garbage of any size, so that a FLUSHALL takes no time.
     pub fn discard(&self, garbage: Garbage) {
-        let (bytes, waiting_bytes) = (garbage.memory_bytes(), &self.gauge.garbage_bytes);
+        let bytes = garbage.memory_bytes();
+        let waiting_bytes = &self.gauge.garbage_bytes;
         let used_bytes = waiting_bytes.load(Relaxed) as usize;
         if bytes > 0 && used_bytes < self.limit.bytes_max(used_bytes) {
             waiting_bytes.fetch_add(bytes, Relaxed);

@@ -39,8 +39,10 @@ pub struct PoolLimit {
 
 impl Shares {
     pub fn limit(self: &Arc<Self>, pool: Pool, plan: &MemoryPlan) -> PoolLimit {
-        let (share_bytes, ceiling_bytes) = (plan.size(pool), plan.ceiling_bytes(pool));
-        let (shares, borrowed_bytes) = (Arc::clone(self), AtomicUsize::new(0));
+        let share_bytes = plan.size(pool);
+        let ceiling_bytes = plan.ceiling_bytes(pool);
+        let shares = Arc::clone(self);
+        let borrowed_bytes = AtomicUsize::new(0);
         PoolLimit { shares, pool, share_bytes, ceiling_bytes, borrowed_bytes }
     }
 
@@ -62,7 +64,8 @@ impl Shares {
 impl PoolLimit {
     /// Records that the pool holds `used_bytes`, and returns the most that it may hold.
     pub fn bytes_max(&self, used_bytes: usize) -> usize {
-        let (shares, borrowed) = (&self.shares, used_bytes.saturating_sub(self.share_bytes));
+        let shares = &self.shares;
+        let borrowed = used_bytes.saturating_sub(self.share_bytes);
         let growth =
             borrowed.cast_signed() - self.borrowed_bytes.swap(borrowed, Relaxed).cast_signed();
         let spare = shares.spare_bytes.fetch_sub(growth, Relaxed).saturating_sub(growth);
@@ -71,7 +74,8 @@ impl PoolLimit {
 
     /// Like [`bytes_max`](Self::bytes_max), for a pool that has just measured what is `spare`.
     pub(super) fn bytes_max_with(&self, used_bytes: usize, spare: isize) -> usize {
-        let (shares, borrowed) = (&self.shares, used_bytes.saturating_sub(self.share_bytes));
+        let shares = &self.shares;
+        let borrowed = used_bytes.saturating_sub(self.share_bytes);
         shares.largest_bytes.fetch_max(borrowed, Relaxed);
         let largest = shares.last_largest_bytes.load(Relaxed).max(borrowed);
         let allowed = if spare < 0 { largest } else { borrowed }.saturating_add_signed(spare);
@@ -107,7 +111,10 @@ impl From<usize> for PoolLimit {
 
 impl Default for PoolLimit {
     fn default() -> PoolLimit {
-        let (shares, share_bytes, ceiling_bytes, borrowed_bytes) = Default::default();
+        let shares = Default::default();
+        let share_bytes = Default::default();
+        let ceiling_bytes = Default::default();
+        let borrowed_bytes = Default::default();
         PoolLimit { shares, pool: Pool::Process, share_bytes, ceiling_bytes, borrowed_bytes }
     }
 }

@@ -61,7 +61,8 @@ mod tests {
 
     /// The second and the level of each line, if `at` gives the problem at each second.
     fn logged(seconds: u64, at: impl Fn(u64) -> Option<Problem>) -> Vec<(u64, Level)> {
-        let (mut changes, start) = (Changes::default(), Instant::now());
+        let mut changes = Changes::default();
+        let start = Instant::now();
         let lines_at = |second| {
             let lines = changes.lines(at(second).as_slice(), start + Duration::from_secs(second));
             lines.into_iter().map(move |(level, _)| (second, level))

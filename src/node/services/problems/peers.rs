@@ -54,10 +54,12 @@ pub fn silence(node: &Node, peer: ServerId) -> Option<Duration> {
 
 fn problem(node: &Node, peer: ServerId, link: &Link) -> Option<Problem> {
     let (is_member, are_voters) = node.server.read(|server| {
-        let (raft, voters) = (server.raft(), server.raft().membership());
+        let raft = server.raft();
+        let voters = server.raft().membership();
         (is_member(raft, peer), voters.contains(peer) && voters.contains(raft.id()))
     });
-    let (outage, presence) = (link.outage.lock().clone(), *link.presence.lock());
+    let outage = link.outage.lock().clone();
+    let presence = *link.presence.lock();
     if let Some(outage) = outage {
         let what =
             format!("cannot reach peer={peer} failures={}: {}", outage.failures, outage.error);

@@ -41,7 +41,8 @@ pub fn start(setup: &Setup) -> Readiness {
 
 /// Call it even for the ticks that slow motion leaves out, or the server would seem stalled.
 pub fn tick(node: &Node, has_ticked: bool) {
-    let (readiness, now) = (&node.readiness, clock::now());
+    let readiness = &node.readiness;
+    let now = clock::now();
     let was_paused = now > readiness.state.lock().ticked_at + readiness.timeout;
     if was_paused {
         node.server.take(Server::observe_pause);
@@ -75,7 +76,8 @@ fn announce_state_if_idle(node: &Node, applied: Index) {
     }
     // The ticker never waits for the applier.
     let Some(machine) = node.state_machine.try_lock() else { return *ticks = 0 };
-    let (index, hash) = (Index(machine.applied_index()), machine.state_hash());
+    let index = Index(machine.applied_index());
+    let hash = machine.state_hash();
     drop(machine);
     node.server.update(|server| server.announce_state(StateHash { index, hash }));
 }
@@ -141,7 +143,8 @@ struct State {
 
 impl Readiness {
     fn new(timeout: Duration) -> Readiness {
-        let (verdict, ticked_at) = (Err(Unready::NoLeader), clock::now());
+        let verdict = Err(Unready::NoLeader);
+        let ticked_at = clock::now();
         let state = State { verdict, has_replayed: false, ticked_at, is_stopping: false };
         Readiness {
             state: Mutex::new(state),

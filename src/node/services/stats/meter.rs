@@ -355,7 +355,8 @@ mod tests {
 
     #[test]
     fn arguments_are_truncated_as_in_redis() {
-        let (fits, long) = ("x".repeat(128), "x".repeat(129));
+        let fits = "x".repeat(128);
+        let long = "x".repeat(129);
         let cut = format!("{fits}... (1 more bytes)");
         assert_eq!(logged(&["MSET", "", &fits, &long]), ["MSET", "", &fits, &cut]);
         assert_eq!(logged(&["k"; 32]), ["k"; 32]);

@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn a_rate_follows_only_the_recent_samples() {
-        let (mut rates, start) = (Rates::default(), Instant::now());
+        let mut rates = Rates::default();
+        let start = Instant::now();
         assert_eq!(rates.per_second(), [0.0; 3]);
         // Requests stop after 3 s, and bytes go on.
         for ms in (0..=5000).step_by(10) {

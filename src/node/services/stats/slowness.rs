@@ -30,7 +30,8 @@ pub struct Slowness {
 
 pub fn problems(node: &Node, out: &mut Vec<Problem>) {
     let is_writing = node.server.read(|server| {
-        let (raft, status) = (server.raft(), server.raft().status());
+        let raft = server.raft();
+        let status = server.raft().status();
         status.durable_index < status.last_index && !raft.is_blocked_on_space()
     });
     let Slowness { syncs, batches } = &mut *node.stats.slowness.lock();
@@ -65,7 +66,8 @@ impl Window {
     }
 
     fn finding(&self, step: &str, slow_us: u64) -> Option<String> {
-        let ((first, _), (last, _)) = (self.0.front()?, self.0.back()?);
+        let (first, _) = self.0.front()?;
+        let (last, _) = self.0.back()?;
         let is_stuck =
             |(it, is_busy): &&(Distribution, bool)| *is_busy && it.count() == last.count();
         let stuck = self.0.iter().rev().take_while(is_stuck).count();
@@ -98,7 +100,8 @@ mod tests {
 
     #[test]
     fn slow_or_stuck_steps_are_a_finding_until_they_have_left_the_window() {
-        let (mut window, histogram) = (Window::default(), Histogram::default());
+        let mut window = Window::default();
+        let histogram = Histogram::default();
         let mut after = |duration_ms, count, is_busy| {
             histogram.record(Duration::from_millis(duration_ms), count);
             window.sample(histogram.read(), is_busy);

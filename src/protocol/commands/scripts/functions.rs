@@ -59,7 +59,8 @@ fn call(context: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocatio
 
 fn function(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation> {
     let all = arguments.rest();
-    let (name, words) = (arguments.subcommand()?, arguments.rest());
+    let name = arguments.subcommand()?;
+    let words = arguments.rest();
     let action = match (name, words) {
         ("LOAD", [options @ .., text]) => match options.iter().find(|it| !is(it, "REPLACE")) {
             Some(option) => Err(format!("Unknown option given: {}", excerpt(option))),
@@ -88,7 +89,9 @@ fn function(_: &Context<'_>, mut arguments: Arguments<'_>) -> Parsed<Invocation>
 }
 
 fn list(words: &[Bytes]) -> Result<FunctionAction, String> {
-    let (mut words, mut pattern, mut with_code) = (words.iter(), None, false);
+    let mut words = words.iter();
+    let mut pattern = None;
+    let mut with_code = false;
     while let Some(word) = words.next() {
         if is(word, "WITHCODE") && !with_code {
             with_code = true;

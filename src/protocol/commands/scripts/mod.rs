@@ -125,7 +125,8 @@ fn not_busy() -> Invocation {
 
 /// Hashing a long text would hold up the other clients of this thread.
 fn check_length(text: Bytes) -> Parsed<Bytes> {
-    let (bytes, max) = (text.len(), SCRIPT_TEXT_BYTES_MAX);
+    let bytes = text.len();
+    let max = SCRIPT_TEXT_BYTES_MAX;
     match bytes <= max {
         true => Ok(text),
         false => {

@@ -83,16 +83,22 @@ mod tests {
     fn details_round_trip_and_empty_ones_are_omitted() {
         let mut details = StatusDetails::default();
         assert_eq!(details.to_lines(), ["cluster_version: 0", "cluster_version_max: 0"]);
-        (details.cluster_version_max, details.upgrade_waits_for) = (2, vec![2, 3]);
+        details.cluster_version_max = 2;
+        details.upgrade_waits_for = vec![2, 3];
         details.health = Some("cut-off".to_owned());
         details.client_addresses = [(1, "a:1".to_owned()), (2, "[::1]:2".to_owned())].into();
-        (details.authentication, details.admitted) = (true, vec![1002]);
-        (details.entry_time_ms, details.entry_memory_bytes) = (Some(500), Some(1 << 30));
+        details.authentication = true;
+        details.admitted = vec![1002];
+        details.entry_time_ms = Some(500);
+        details.entry_memory_bytes = Some(1 << 30);
         details.entry_memory_limited_by = vec![3];
-        (details.store_limit_bytes, details.store_limited_by) = (Some(1 << 32), vec![2]);
+        details.store_limit_bytes = Some(1 << 32);
+        details.store_limited_by = vec![2];
         details.small_read_replicas = vec![4];
-        (details.read_replicas, details.vacated) = (vec![4, 1005], vec![6]);
-        (details.removed, details.member_change_pending) = (vec![7], true);
+        details.read_replicas = vec![4, 1005];
+        details.vacated = vec![6];
+        details.removed = vec![7];
+        details.member_change_pending = true;
         details.peer_links = [(2, "tls".to_owned()), (3, "plain".to_owned())].into();
         assert_eq!(StatusDetails::parse_lines(&details.to_lines()), Ok(details));
     }

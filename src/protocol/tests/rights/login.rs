@@ -110,7 +110,8 @@ fn a_large_request_may_follow_auth_in_the_same_write() {
 
 #[test]
 fn the_longest_credentials_can_be_sent_before_authentication() {
-    let (user, password) = ("u".repeat(USER_NAME_BYTES_MAX), "p".repeat(ACL_PASSWORD_BYTES_MAX));
+    let user = "u".repeat(USER_NAME_BYTES_MAX);
+    let password = "p".repeat(ACL_PASSWORD_BYTES_MAX);
     let name = "n".repeat(CONNECTION_NAME_BYTES_MAX);
     Secured::admin().expect(&[
         (&format!("ACL SETUSER {user} on >{password}p"), "-ERR Error in ACL SETUSER"),

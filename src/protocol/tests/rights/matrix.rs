@@ -47,7 +47,8 @@ fn an_unauthenticated_connection_can_only_authenticate_or_leave() {
 #[test]
 fn an_admin_may_run_every_command() {
     for example in Example::all() {
-        let (line, mut admin) = (example.line("own:"), connect("+@all ~* &*"));
+        let line = example.line("own:");
+        let mut admin = connect("+@all ~* &*");
         admin.call("SET own:a 1");
         let reply = admin.call(&line);
         let missing = [
@@ -76,7 +77,8 @@ fn an_admin_may_run_every_command() {
 fn a_restricted_user_may_run_exactly_its_commands() {
     for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
         for example in Example::all() {
-            let (line, mut secured) = (example.line(prefix), connect(rules));
+            let line = example.line(prefix);
+            let mut secured = connect(rules);
             let reply = secured.call(&line);
             let is_denied = reply.starts_with("-NOPERM ");
             assert_ne!(Some(is_denied), example.is_allowed_for(user), "{name}: {line}: {reply}");
@@ -100,10 +102,12 @@ fn a_new_user_may_run_nothing() {
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn exec_checks_every_command_under_the_rights_of_that_moment() {
-    let (mut queued, mut differences) = (0, Vec::new());
+    let mut queued = 0;
+    let mut differences = Vec::new();
     for (user, (name, rules, prefix)) in USERS.into_iter().enumerate() {
         for example in Example::all().filter(Example::needs_authentication) {
-            let (line, mut secured) = (example.line(prefix), connect("+@all ~*"));
+            let line = example.line(prefix);
+            let mut secured = connect("+@all ~*");
             let is_queued = secured.call(&format!("MULTI\n{line}")) == "+OK +QUEUED";
             if !is_queued || line.starts_with("EXPLAIN ") {
                 continue;
@@ -130,7 +134,8 @@ fn exec_checks_every_command_under_the_rights_of_that_moment() {
 #[test]
 fn a_user_without_the_write_category_changes_nothing() {
     for example in Example::all() {
-        let (line, mut secured) = (example.line("own:"), connect("+@all -@write ~*"));
+        let line = example.line("own:");
+        let mut secured = connect("+@all -@write ~*");
         secured.call(&line);
         // These go through the log, where the commands of a script are checked as it runs them.
         let logged = ["EVAL", "SCRIPT EXISTS", "SCRIPT FLUSH", "SCRIPT LOAD", "XGROUP HELP"];

@@ -43,7 +43,9 @@ struct Secured {
 impl Secured {
     /// A connection as `default` to a cluster without authentication.
     fn open() -> Secured {
-        let (server, users, denials) = Default::default();
+        let server = Default::default();
+        let users = Default::default();
+        let denials = Default::default();
         let mut secured = Secured { server, users, changes: 0, denials, now_ms: 0 };
         secured.refresh();
         secured
@@ -168,7 +170,8 @@ impl Secured {
 
     /// Gives the session the current rights of its user.
     fn refresh(&mut self) {
-        let (session, users) = (&mut self.server.session, &self.users);
+        let session = &mut self.server.session;
+        let users = &self.users;
         let rights = |name: &[u8]| Some(Arc::new(Rights::of(name, users.get(name)?)));
         session.set_default_rights(rights(b"default").filter(|_| !users.requires_authentication()));
         session.set_has_other_users(users.iter().count() > 1);

@@ -125,7 +125,8 @@ fn a_listing_is_as_if_the_forbidden_keys_did_not_exist() {
             .chunks(200)
             .for_each(|it| secured.expect(&[(&format!("MSET {}", it.join(" ")), "+")]));
     };
-    let (mut shared, mut alone) = (Secured::admin(), Secured::admin());
+    let mut shared = Secured::admin();
+    let mut alone = Secured::admin();
     for secured in [&mut shared, &mut alone] {
         [("a:", 1000), ("c:x", 20)].into_iter().for_each(|(it, count)| fill(secured, it, count));
     }

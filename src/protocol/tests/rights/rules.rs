@@ -60,7 +60,8 @@ fn arbitrary_words_are_a_valid_change_or_an_error_that_changes_nothing() {
         "on", "reset", "+", "-", "@", "|", "~", "%", "R", "W", "&", ">", "<", "#", "!", "(", ")",
         "*", "[", "\\", "get", "client", "id", "all", " ", "\0", "é", "0123456789abcdef",
     ];
-    let (mut admin, mut accepted) = (Secured::admin(), 0);
+    let mut admin = Secured::admin();
+    let mut accepted = 0;
     for seed in seeds(5000) {
         let rng = &mut Rng::with_seed(seed);
         let mut words = ["ACL", "SETUSER", "ann", "reset"].map(Vec::from).to_vec();
@@ -136,7 +137,8 @@ fn key_rules_agree_with_matching_each_pattern() {
     let keys =
         letters.map(|one| letters.map(|two| letters.map(|three| [one, two, three].concat())));
     let keys: BTreeSet<String> = keys.into_iter().flatten().flatten().collect();
-    let (mut admin, mut ranges) = (Secured::admin(), 0);
+    let mut admin = Secured::admin();
+    let mut ranges = 0;
     for seed in seeds(150) {
         let rng = &mut Rng::with_seed(seed);
         let mut rules: Vec<String> = (0..rng.usize(..5)).map(|_| key_rule(rng)).collect();

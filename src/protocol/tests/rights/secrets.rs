@@ -122,7 +122,8 @@ fn a_listed_password_is_an_identifier_that_cannot_be_set() {
     let mut admin = Secured::admin();
     admin.set_user("ann", &format!(">{PASSWORD} >other"));
     let hex: String = PASSWORD.bytes().map(|byte| format!("{byte:02x}")).collect();
-    let (list, user) = (admin.call("ACL LIST"), admin.call("ACL GETUSER ann"));
+    let list = admin.call("ACL LIST");
+    let user = admin.call("ACL GETUSER ann");
     assert_hidden(&format!("{list} {user}"), b"ACL LIST");
     assert!(!format!("{list} {user}").contains(&hex), "{list}");
     let identifiers: Vec<&str> = list.split(' ').filter(|word| word.starts_with('#')).collect();

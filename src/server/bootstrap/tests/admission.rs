@@ -20,7 +20,9 @@ struct Leader {
 
 impl Leader {
     fn new(founding: Option<FoundingRecord>) -> Leader {
-        let (id, (raft, gateway)) = (ServerId(1), Default::default());
+        let id = ServerId(1);
+        let raft = Default::default();
+        let gateway = Default::default();
         let voters = Membership::new([id]);
         let mut server = Server::new(id, voters, raft, gateway, Recovered::default(), 1, 1);
         server.support_version(ClusterVersion::LATEST);
@@ -79,7 +81,8 @@ fn the_id_of_a_founder_that_has_left_no_trace_in_the_log_is_not_handed_out() {
 /// The leader's reply to a damaged server of place 2, once it has one that does not change.
 fn reply_to(leader: &mut Leader, former: &Former) -> AdmissionReply {
     let mut joiner = empty(2, 2);
-    (joiner.setup.token, joiner.setup.is_damaged) = (leader.now_ms, true);
+    joiner.setup.token = leader.now_ms;
+    joiner.setup.is_damaged = true;
     for _ in 0..TICKS_MAX {
         leader.tick();
         let answer = leader.server.answer_damaged(&joiner.round().0, former, &leader.profile);
@@ -97,7 +100,8 @@ fn reply_to(leader: &mut Leader, former: &Former) -> AdmissionReply {
 #[test]
 fn a_damaged_server_replaces_itself_and_its_unfinished_successors_but_not_after_a_removal() {
     let mut leader = Leader::new(None);
-    let (cluster, server) = ("blue".to_owned(), Some(leader.admit(7).0));
+    let cluster = "blue".to_owned();
+    let server = Some(leader.admit(7).0);
     let former = Former { cluster, server, committed: None, was_voter: false };
     for expected in [1002, 2002] {
         let reply = reply_to(&mut leader, &former);
@@ -118,7 +122,8 @@ fn a_damaged_server_is_not_replaced_by_a_leader_that_lacks_its_committed_entry()
         let former = Former { cluster: cluster.to_owned(), server, committed, was_voter: false };
         reply_to(&mut leader, &former)
     };
-    let (term, index) = (term.0, index.0);
+    let term = term.0;
+    let index = index.0;
     assert!(matches!(reply("blue", term + 1, index), AdmissionReply::Contradicts(_)));
     assert!(matches!(reply("blue", term - 1, index + 99), AdmissionReply::Contradicts(_)));
     assert!(matches!(reply("blue", term, index + 99), AdmissionReply::Contradicts(_)));

@@ -16,7 +16,8 @@ fn addresses(place: u32) -> Addresses {
 
 fn empty(place: u32, places: u32) -> Bootstrap {
     let file = (1..=places).map(|place| (place, addresses(place))).collect();
-    let (mode, token) = (Mode::Bootstrap, 100 + u64::from(place));
+    let mode = Mode::Bootstrap;
+    let token = 100 + u64::from(place);
     Bootstrap::new(
         Setup { mode, cluster: "blue".to_owned(), place, token, file, is_damaged: false },
         0,
@@ -180,7 +181,8 @@ fn a_place_outside_the_file_finds_a_leader_outside_the_file_and_learns_its_addre
     let (inquiry, targets) = server.round();
     assert_eq!((inquiry.admission.map(|it| it.addresses), targets.len()), (Some(None), 1));
 
-    let (id, addresses) = (ServerId(1005), addresses(5));
+    let id = ServerId(1005);
+    let addresses = addresses(5);
     leader.admission = Some(AdmissionReply::Admitted { server: id, addresses: addresses.clone() });
     let join = Decision::Join { cluster: "blue".to_owned(), server: id, addresses };
     assert_eq!(decide(&mut server, &[running(leader)], 3), join);

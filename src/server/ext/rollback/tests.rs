@@ -26,14 +26,17 @@ fn survivor() -> Server {
         entries: (5..=10).map(|index| entry(index, 2)).collect(),
     };
     let members = Membership::new([1, 2, 3].map(ServerId));
-    let (raft, gateway) = (raft::Options::default(), gateway::Options::default());
+    let raft = raft::Options::default();
+    let gateway = gateway::Options::default();
     let mut server = Server::new(ServerId(1), members, raft, gateway, recovered, 2, 0);
     server.restore_commit_index(Index(8));
     server
 }
 
 fn append(term: u64, prev: EntryId, entries: Vec<Entry>) -> MessageBatch {
-    let (term, leader_commit, heartbeat_seq) = (Term(term), Index::ZERO, HeartbeatSeq(0));
+    let term = Term(term);
+    let leader_commit = Index::ZERO;
+    let heartbeat_seq = HeartbeatSeq(0);
     let request = AppendEntries { term, prev, entries, leader_commit, heartbeat_seq };
     MessageBatch { raft: vec![Message::AppendEntries(request)], gateway: Vec::new() }
 }

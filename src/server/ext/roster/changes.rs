@@ -27,7 +27,8 @@ impl Server {
 
     /// Whether another server has the place of `server`, or gets it by an entry in the log.
     fn is_place_taken(&self, server: ServerId) -> bool {
-        let (place, log) = (naming::place(server.0), self.raft.log());
+        let place = naming::place(server.0);
+        let log = self.raft.log();
         let admits_other = |change: &RosterChange| {
             matches!(change, RosterChange::Admit { server: other, .. } if *other != server.0)
                 && change.place() == place

@@ -82,7 +82,8 @@ impl Server {
             return Ok(());
         }
         let (working, unavailable): (Vec<_>, _) = voters.servers().partition(|&it| is_working(it));
-        let (needed, working) = (voters.majority(), working.len());
+        let needed = voters.majority();
+        let working = working.len();
         Err(AdmissionError::NoMajority { needed, working, unavailable })
     }
 
@@ -110,7 +111,8 @@ impl Server {
     pub(in crate::server) fn observe_sign_of_life(&mut self, peer: ServerId) {
         let leadership = &mut self.places.leadership;
         if let Some(joiner) = leadership.joiners.get_mut(&peer) {
-            (joiner.seen_at, joiner.retry_at) = (leadership.elapsed_ticks, 0);
+            joiner.seen_at = leadership.elapsed_ticks;
+            joiner.retry_at = 0;
         }
     }
 

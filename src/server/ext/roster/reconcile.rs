@@ -51,12 +51,14 @@ impl Server {
     /// The membership need not be committed. The changes follow it in the log, so they are
     /// overwritten if it is.
     fn unrecorded_changes(&self) -> Vec<RosterChange> {
-        let (roster, voters) = (self.roster(), self.raft.membership());
+        let roster = self.roster();
+        let voters = self.raft.membership();
         let is_gone = |server: u32| !voters.contains(ServerId(server));
         let removed = roster.iter().filter(|it| it.state == State::Member && is_gone(it.server));
         let mut changes: Vec<_> = removed.map(|it| RosterChange::Remove(it.server)).collect();
         for voter in voters.servers().filter(|voter| !roster.is_replaced(voter.0)) {
-            let (server, place) = (voter.0, naming::place(voter.0));
+            let server = voter.0;
+            let place = naming::place(voter.0);
             let record = roster.get(place);
             if record.is_some_and(|it| it.server != server || it.state != State::Member) {
                 changes.push(RosterChange::Promote(server));
@@ -79,7 +81,8 @@ impl Server {
     /// Keeps a [`Joiner`] for each admitted server that does not vote yet, and for each read
     /// replica whose replies the core does not time.
     fn watch_joiners(&mut self) {
-        let (roster, raft) = (self.cluster.roster(), &self.raft);
+        let roster = self.cluster.roster();
+        let raft = &self.raft;
         let Leadership { joiners, elapsed_ticks, .. } = &mut self.places.leadership;
         let is_joiner = |id: ServerId| match roster.state_of(id.0) {
             _ if raft.membership().contains(id) => false,

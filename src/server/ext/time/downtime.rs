@@ -77,7 +77,8 @@ impl Server {
         if (outgoing.gateway.iter().any(is_read_index) || vote_in(outgoing).is_some())
             && let now @ Clocks { wall_ms: Some(_), .. } = self.read_clocks()
         {
-            let (term, time) = (self.raft.current_term(), self.time.own_estimate(now));
+            let term = self.raft.current_term();
+            let time = self.time.own_estimate(now);
             outgoing.gateway.push(PeerMessage::LogTime { term, time });
         }
     }

@@ -81,7 +81,8 @@ impl Server {
         let difference_ms = unix_ms.checked_signed_diff(self.clock.monotonic_ms());
         if difference_ms != self.time.wall_minus_monotonic_ms {
             self.time.wall_minus_monotonic_ms = difference_ms;
-            (self.is_upkeep_due, self.time.may_need_clock_offset) = (true, true);
+            self.is_upkeep_due = true;
+            self.time.may_need_clock_offset = true;
         }
         self.publish_log_time();
     }

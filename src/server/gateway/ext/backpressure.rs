@@ -149,7 +149,8 @@ impl Gateway {
     fn admit(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
         let pending = self.clients[&client].pending.get(slot);
         let pending = pending.expect("a waiting request is pending");
-        let (footprint, refusal) = (pending.footprint, self.refusal(&request, pending.footprint));
+        let footprint = pending.footprint;
+        let refusal = self.refusal(&request, pending.footprint);
         let wait_ticks_max = self.wait_ticks_max() + pending.extension_ticks / 2;
         let is_late = self.now - pending.accepted_at > wait_ticks_max;
         if refusal.is_some() || is_late {
@@ -158,7 +159,8 @@ impl Gateway {
         }
         let state = self.clients.get_mut(&client).expect("it has a waiting request");
         let pending = state.pending.get_mut(slot).expect("a waiting request is pending");
-        (pending.admitted_at, pending.stage) = (self.now, Stage::Queued);
+        pending.admitted_at = self.now;
+        pending.stage = Stage::Queued;
         self.charge(footprint);
         self.start_or_queue(client, slot, request);
     }

@@ -162,7 +162,8 @@ impl Gateway {
 
     /// Expires peers' old reports, and repeats our own while we are low on space.
     pub(in crate::server::gateway) fn tick_space(&mut self) {
-        let (now, resend_ticks) = (self.now, self.options.resend_ticks);
+        let now = self.now;
+        let resend_ticks = self.options.resend_ticks;
         let is_fresh = |received_at: u64| now - received_at <= MISSED_REPORTS_MAX * resend_ticks;
         self.space.peers.retain(|_, (_, received_at)| is_fresh(*received_at));
         if self.space.own.level < Level::Ample && now - self.space.reported_at >= resend_ticks {

@@ -149,7 +149,8 @@ fn check_command(
 ) -> Result<(), MalformedGatewayMessage> {
     let request = encoding::check(&command.0)?;
     if (request.server, request.incarnation) != (from.0, incarnation) {
-        let (server, incarnation) = (request.server, request.incarnation);
+        let server = request.server;
+        let incarnation = request.incarnation;
         return Err(MalformedGatewayMessage::NotItsOwn { from, server, incarnation });
     }
     Ok(())

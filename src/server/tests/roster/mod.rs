@@ -41,7 +41,8 @@ fn cluster_of(size: u32) -> Cluster {
 }
 
 fn cluster_at(size: u32, version: ClusterVersion) -> Cluster {
-    let (has_latency, has_directories) = (true, true);
+    let has_latency = true;
+    let has_directories = true;
     Cluster::new(Setup { size, version, has_latency, has_directories, ..Setup::default() })
 }
 

@@ -20,7 +20,9 @@ fn without(size: u32, lost: &[u32]) -> Cluster {
 fn a_replacement_completes_whenever_the_leader_changes() {
     let start = without(5, &[5]);
     for interrupted_at in 0.. {
-        let (mut cluster, mut admitted, mut tick) = (start.clone(), None, 0);
+        let mut cluster = start.clone();
+        let mut admitted = None;
+        let mut tick = 0;
         cluster.run_until("the replacement is a member", |cluster| {
             if admitted.is_none()
                 && let Ok(AdmissionStep::Admitted(id)) = cluster.leader().admit(join(5, 50))

@@ -70,8 +70,10 @@ impl Cluster {
     }
 
     fn set(&mut self, at: u32, key: &str, expiry: Expiry) {
-        let (key, value) = (Bytes::from(key), Bytes::from("v"));
-        let (condition, answer) = (Condition::Always, SetReply::Done);
+        let key = Bytes::from(key);
+        let value = Bytes::from("v");
+        let condition = Condition::Always;
+        let answer = SetReply::Done;
         let set = Command::Set { key, value, condition, expiry, answer };
         let request = write(set);
         assert_eq!(self.ask(at, request), Answer::Done(Reply::Ok));
@@ -131,7 +133,8 @@ fn get(key: &str) -> Query {
 #[test]
 fn a_step_of_the_leaders_clock_moves_the_time_of_day_and_no_lock() {
     let mut cluster = cluster_of(3);
-    let (end_ms, leader) = (cluster.lock(60_000), cluster.await_leader());
+    let end_ms = cluster.lock(60_000);
+    let leader = cluster.await_leader();
     for error_ms in [HOUR_MS, -HOUR_MS, 200, 0] {
         for at in 1..=3 {
             cluster.host(leader).error_ms = error_ms + at as i64 * 100;
@@ -192,8 +195,10 @@ fn a_rolling_restart_into_wrong_clocks_expires_no_lock() {
 fn one_wrong_clock_expires_no_lock_when_its_server_restarts_and_is_elected() {
     for voter_restarts in [false, true] {
         let mut cluster = cluster_of(3);
-        let (end_ms, leader) = (cluster.lock(60_000), cluster.await_leader());
-        let (voter, third) = (after(leader), after(after(leader)));
+        let end_ms = cluster.lock(60_000);
+        let leader = cluster.await_leader();
+        let voter = after(leader);
+        let third = after(after(leader));
         cluster.run_ms(50);
         cluster.frozen.insert(voter);
         cluster.set(leader, "k", Expiry::Never);
@@ -271,7 +276,8 @@ fn steady_clocks_need_no_new_offset() {
 #[test]
 fn an_entry_that_waited_in_a_socket_gives_no_key_its_time_back() {
     let mut cluster = cluster_of(3);
-    let (end_ms, leader) = (cluster.lock(60_000), cluster.await_leader());
+    let end_ms = cluster.lock(60_000);
+    let leader = cluster.await_leader();
     let followers = [after(leader), after(after(leader))];
     cluster.run_ms(50);
     let write = write(Command::Increment { key: "n".into(), delta: 1 });
@@ -332,7 +338,8 @@ fn no_linearizable_read_returns_an_overdue_key_while_nothing_commits() {
     cluster.run_ms(50);
     cluster.disks_hang = true;
     cluster.run_ms(1000);
-    let (key, keys) = (Bytes::from("lock"), vec!["other".into(), "lock".into()]);
+    let key = Bytes::from("lock");
+    let keys = vec!["other".into(), "lock".into()];
     let queries = [
         get("lock"),
         Query::GetMany { keys: keys.clone() },

@@ -8,7 +8,8 @@ impl Cluster {
     /// Submits a pipeline, and returns its answers in slot order. Until then the disks write once
     /// every `disk_ms`.
     fn pipeline(&mut self, at: u32, requests: Vec<Request>, disk_ms: i64) -> Vec<Answer> {
-        let (client, count) = (ClientId(100 + self.next_number()), requests.len());
+        let client = ClientId(100 + self.next_number());
+        let count = requests.len();
         self.report_clocks();
         let requests = (0..).zip(requests).map(|(slot, request)| (client, Slot(slot), request));
         self.server(at).submit_requests(requests);

@@ -25,7 +25,8 @@ impl HistoryChecker<'_> {
             let mut command = encoding::encode(&write, 0);
             let request = RequestId { server: u32::MAX, incarnation: 1, sequence };
             encoding::tag(&mut command, request, sequence);
-            let (index, now_ms) = (machine.applied_index() + 1, machine.clock_ms());
+            let index = machine.applied_index() + 1;
+            let now_ms = machine.clock_ms();
             let body = encoding::decode(&command).expect("it was just encoded");
             let applied = machine.apply_body(index, now_ms, body, &mut Vec::new());
             let outcome = applied.and_then(|it| it.reply);

@@ -112,7 +112,8 @@ impl HistoryChecker<'_> {
     /// and one that is had happened once it was committed. That leaves fewer explanations for the
     /// other replies, so the check becomes both stricter and faster.
     fn interval(&self, op_id: usize, timing: Timing) -> Option<(u64, Option<u64>)> {
-        let (entry, index) = (&self.history[op_id], self.executed.get(&op_id).copied());
+        let entry = &self.history[op_id];
+        let index = self.executed.get(&op_id).copied();
         let committed = index.map(|index| self.log.committed_at(index));
         match timing {
             Timing::Client => {

@@ -93,7 +93,8 @@ impl<'a> HistoryChecker<'a> {
             return vec![op_ids[0]];
         }
         // Consecutive SETs may have become one MSET.
-        let (wanted, mut merged) = (plain_writes(&logged), Vec::new());
+        let wanted = plain_writes(&logged);
+        let mut merged = Vec::new();
         for (position, op_id) in op_ids.iter().enumerate() {
             let next = self.history[*op_id].asked.proposal().map(plain_writes).unwrap_or_default();
             if next.is_empty() {

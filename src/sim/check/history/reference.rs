@@ -21,7 +21,9 @@ pub(super) struct Reference {
 impl Reference {
     /// Returns the entry's reply, if it has one.
     pub(super) fn apply(&mut self, entry: &Entry) -> Option<Reply> {
-        let (index, now_ms, events) = (entry.id.index.0, entry.timestamp.0, &mut Vec::new());
+        let index = entry.id.index.0;
+        let now_ms = entry.timestamp.0;
+        let events = &mut Vec::new();
         let applied = if let Payload::Command(command) = &entry.payload {
             let body = encoding::decode_committed(index, &command.0);
             self.machine.apply_body(index, now_ms, body, events)

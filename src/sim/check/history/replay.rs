@@ -155,7 +155,8 @@ impl Replay {
         }
         let mut last_ms = 0;
         for entry in log.committed() {
-            let (index, timestamp_ms) = (entry.id.index.0, entry.timestamp.0);
+            let index = entry.id.index.0;
+            let timestamp_ms = entry.timestamp.0;
             ensure(timestamp_ms >= last_ms, "Log time never decreases", || {
                 format!(
                     "entry {index} has timestamp {timestamp_ms} ms, its predecessor {last_ms} ms"

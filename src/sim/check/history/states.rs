@@ -18,7 +18,9 @@ pub(super) fn check_state(
     host: HostId,
     state: &StateMachine,
 ) -> CheckResult {
-    let (id, index, mut state) = (id_of(host), state.applied_index(), state.clone());
+    let id = id_of(host);
+    let index = state.applied_index();
+    let mut state = state.clone();
     ensure(state.recomputed_hash() == state.state_hash(), "A state matches its hash", || {
         format!("{id} has a wrong hash at index {index}")
     })?;

@@ -35,7 +35,8 @@ impl Lifetimes {
     /// The lease has run out in the last entry.
     pub(super) fn check_ended(&self, id: u64, lease: Lease) -> CheckResult {
         let entries = &self.entries[lease.renewed_index as usize - 1..];
-        let (start, end) = (entries[0].appended_at, entries[entries.len() - 1].appended_at);
+        let start = entries[0].appended_at;
+        let end = entries[entries.len() - 1].appended_at;
         let mut usable_ms = self.ms_max(end - start);
         let text = |ms, since| format!("lease {id}, {lease:?}, ends at most {ms} ms after {since}");
         ensure(usable_ms >= lease.ttl_ms, "No lease ends early", || {
@@ -53,8 +54,8 @@ impl Lifetimes {
                 false if before.term < after.term => (before.appended_at, after.appended_at),
                 false => continue,
             };
-            let (was_due, left_ms) =
-                (self.ms_max(from - start) >= lease.ttl_ms, self.ms_max(end - until));
+            let was_due = self.ms_max(from - start) >= lease.ttl_ms;
+            let left_ms = self.ms_max(end - until);
             let has_time = was_due || left_ms + OUTAGE_COST_MS_MAX >= LEASE_GRACE_MS;
             ensure(has_time, "A holder has time to reconnect", || text(left_ms, "an outage"))?;
         }
@@ -66,12 +67,15 @@ impl Lifetimes {
     pub(super) fn check_alive(&self, id: u64, lease: Lease) -> CheckResult {
         let first = self.ticks.partition_point(|index| *index < lease.renewed_index);
         let tick = |position: usize| self.entries[self.ticks[position] as usize - 1];
-        let (mut counted, mut grace_ms, mut rounding_ms) = (0, 0, 0);
+        let mut counted = 0;
+        let mut grace_ms = 0;
+        let mut rounding_ms = 0;
         for position in first..self.ticks.len() {
             let is_established = position >= 2 && tick(position - 2).term == tick(position).term;
             let interval = || tick(position).appended_at - tick(position - 1).appended_at;
             if !is_established || self.ms_max(interval()) > LEASE_STALL_MS {
-                (grace_ms, rounding_ms) = (LEASE_GRACE_MS + LEASE_STALL_MS, rounding_ms + 1);
+                grace_ms = LEASE_GRACE_MS + LEASE_STALL_MS;
+                rounding_ms = rounding_ms + 1;
             } else if position > first {
                 counted += interval();
             }

@@ -46,7 +46,8 @@ impl LockChecker {
     ) -> CheckResult {
         self.lifetimes.tick_percents = time.tick_percents();
         log.committed().skip(self.lifetimes.entries.len()).try_for_each(|entry| {
-            let (term, appended_at) = (entry.id.term, time.appended_at(entry.id));
+            let term = entry.id.term;
+            let appended_at = time.appended_at(entry.id);
             self.lifetimes.entries.push(EntryTimes { term, appended_at, committed_at: now });
             self.check_entry(entry)
         })
@@ -87,8 +88,11 @@ impl LockChecker {
 
     /// Fails if the state machine and the model reply differently.
     fn execute(&mut self, entry: &Entry) -> CheckResult {
-        let (index, log_ms, events) = (entry.id.index.0, entry.timestamp.0, &mut Vec::new());
-        (self.model.index, self.model.log_ms) = (index, log_ms);
+        let index = entry.id.index.0;
+        let log_ms = entry.timestamp.0;
+        let events = &mut Vec::new();
+        self.model.index = index;
+        self.model.log_ms = log_ms;
         let Payload::Command(command) = &entry.payload else {
             self.machine.apply_leader_entry(index, log_ms, None, events);
             return Ok(());
@@ -108,7 +112,8 @@ impl LockChecker {
             self.model.remove(|_, _| has_effect && write.statements().iter().any(flushes));
             return Ok(());
         };
-        let (line, mut bytes) = (line_of(own), Vec::new());
+        let line = line_of(own);
+        let mut bytes = Vec::new();
         let expected = self.model.execute(&Vec::from_iter(words_of(&line)));
         Protocol::Resp3.encode_into(&reply, &mut bytes);
         let is_token = line.starts_with("LOCK") && matches!(expected, Some(LockReply::Number(_)));
@@ -124,7 +129,8 @@ impl LockChecker {
             lease: number(&String::from_utf8_lossy(&it.value)),
             version: it.version,
         });
-        let (index, expected) = (self.model.index, self.model.keys.get(key).copied());
+        let index = self.model.index;
+        let expected = self.model.keys.get(key).copied();
         let has_ended = found.is_some_and(|it| !self.model.leases.contains_key(&it.lease));
         let property = if !LOCKS.contains(&key) || has_ended && found == before {
             "A lease and all its keys end in one entry"

@@ -49,7 +49,8 @@ pub(super) fn number(word: &str) -> u64 {
 impl Model {
     /// `None` if the request has to wait.
     pub(super) fn execute(&mut self, words: &[&str]) -> Option<LockReply> {
-        let (index, flag) = (self.index, |it: bool| LockReply::Number(it.into()));
+        let index = self.index;
+        let flag = |it: bool| LockReply::Number(it.into());
         let reply = match *words {
             ["LEASE", "GRANT", ms] => {
                 self.leases.insert(index, Lease { ttl_ms: number(ms), renewed_index: index });

@@ -39,7 +39,8 @@ impl Rules<'_> {
     /// earlier leader's no-op, may use the reserve.
     pub(super) fn check_log_fits(&mut self) {
         let raft = self.raft();
-        let (durable, last) = (raft.durable().index(), raft.log().last_index());
+        let durable = raft.durable().index();
+        let last = raft.log().last_index();
         let overhead_bytes = (last.0 - durable.0) * WRITE_OVERHEAD_BYTES;
         let bytes = raft.log().bytes_between(durable, last) + overhead_bytes;
         let fits = bytes <= raft.free_bytes() || last <= raft.commit_index().max(durable.next());

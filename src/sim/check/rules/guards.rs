@@ -20,7 +20,8 @@ const CHECK_EVERY_TICKS: u64 = 100;
 
 impl Rules<'_> {
     pub(crate) fn check_guards(&mut self) {
-        let (raft, ticks) = (self.raft(), self.own.requests.ticks + 1);
+        let raft = self.raft();
+        let ticks = self.own.requests.ticks + 1;
         if !ticks.is_multiple_of(CHECK_EVERY_TICKS) || self.server.may_have_trouble() {
             return;
         }
@@ -43,7 +44,8 @@ impl Rules<'_> {
 
     /// After a restart in an earlier term, the server would take a valid leader for rolled back.
     pub(crate) fn check_recorded_commit(&mut self, durable_term: Term) {
-        let (raft, recorded) = (self.raft(), self.server.last_durable_commit().index);
+        let raft = self.raft();
+        let recorded = self.server.last_durable_commit().index;
         let known = raft.commit_index().min(raft.durable().index());
         let may_record = durable_term == raft.current_term() && known >= raft.log().base().index;
         let expected = if may_record { known } else { Index::ZERO };
@@ -63,11 +65,13 @@ impl Rules<'_> {
     }
 
     fn check_rolled_back_leader(&mut self, leader: ServerId) {
-        let (raft, mut copy) = (self.raft(), self.server.clone());
+        let raft = self.raft();
+        let mut copy = self.server.clone();
         if raft.commit_index() == Index::ZERO {
             return;
         }
-        let (term, heartbeat_seq) = (Term(raft.current_term().0 + 1), HeartbeatSeq(0));
+        let term = Term(raft.current_term().0 + 1);
+        let heartbeat_seq = HeartbeatSeq(0);
         // The second heartbeat contradicts nothing, but the server must have stopped listening.
         for prev in [EntryId::new(term, raft.commit_index()), raft.log().last()] {
             let append = AppendEntries {
@@ -97,8 +101,9 @@ impl Rules<'_> {
         });
         let matched = progress(&copy).map(|it| it.match_index);
         let Some(prev_index) = probe.filter(|_| probe == matched) else { return };
-        let (term, heartbeat_seq, match_index) =
-            (copy.current_term(), HeartbeatSeq(0), Index::ZERO);
+        let term = copy.current_term();
+        let heartbeat_seq = HeartbeatSeq(0);
+        let match_index = Index::ZERO;
         let mismatch = Some(Mismatch { prev_index, hint: EntryId::ZERO });
         let reply = AppendEntriesReply { term, heartbeat_seq, match_index, mismatch };
         copy.step(follower, Message::AppendEntriesReply(reply));
@@ -109,7 +114,8 @@ impl Rules<'_> {
     }
 
     fn check_used_id(&mut self) {
-        let (mut copy, used) = (self.server.clone(), HOSTS_MAX as u32 + 1);
+        let mut copy = self.server.clone();
+        let used = HOSTS_MAX as u32 + 1;
         copy.report_used_id(ServerId(used));
         let addresses = Addresses { client: "new:1".into(), peer: "new:2".into(), http: None };
         _ = copy.admit(Admission { addresses: Some(addresses), ..Admission::new(used) });
@@ -122,7 +128,8 @@ impl Rules<'_> {
 
     /// Declares the start of the log a restored backup.
     fn check_restore(&mut self) {
-        let (mut copy, base) = (self.server.clone(), self.raft().log().base().index);
+        let mut copy = self.server.clone();
+        let base = self.raft().log().base().index;
         copy.set_restored(base, Backup { unix_ms: 0, is_replaced: false });
         copy.submit_requests([]);
         let is_offset = |it: &Option<Control>| matches!(it, Some(Control::SetIndexOffset(_)));

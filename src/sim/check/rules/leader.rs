@@ -54,7 +54,8 @@ impl Rules<'_> {
     }
 
     pub(super) fn note_leader_state(&mut self) {
-        let (raft, ticks) = (self.raft(), self.own.leader.transfer_ticks.unwrap_or(0));
+        let raft = self.raft();
+        let ticks = self.own.leader.transfer_ticks.unwrap_or(0);
         self.own.leader.transfer_ticks = raft.is_transferring_leadership().then_some(ticks);
         self.own.leader.was_majority_full = raft.is_leader() && self.is_majority_full();
         self.own.reads.note_voters(raft.membership());
@@ -82,7 +83,8 @@ impl Rules<'_> {
     /// A follower that is sent a snapshot would not see the entry, and so would not wait.
     pub(super) fn check_lease(&mut self, now_ms: u64) {
         let Some(lease) = self.server.read_lease_at(now_ms) else { return };
-        let (raft, appended_at_ms) = (self.raft(), self.own.leader.leases.get(&lease).copied());
+        let raft = self.raft();
+        let appended_at_ms = self.own.leader.leases.get(&lease).copied();
         let holds = raft.is_leader()
             && lease.term == raft.current_term()
             && lease.index.0 <= self.log.committed_count() as u64
@@ -143,7 +145,8 @@ impl Rules<'_> {
     }
 
     fn check_roster_change(&mut self, id: EntryId, change: &RosterChange) {
-        let (raft, voters) = (self.raft(), self.raft().log().membership_at(id.index));
+        let raft = self.raft();
+        let voters = self.raft().log().membership_at(id.index);
         let detail = || format!("appends {change:?} at {id}, with the voters [{voters}]");
         if matches!(change, RosterChange::Admit { .. } | RosterChange::Vacate(_)) {
             let is_current =

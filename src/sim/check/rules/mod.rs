@@ -114,7 +114,8 @@ impl<'a> Rules<'a> {
 
     /// Call after `on_event`, once the safety checker has seen the server's log.
     pub(crate) fn after_step(&mut self, now_ms: u64) {
-        let (raft, log) = (self.raft(), self.raft().log());
+        let raft = self.raft();
+        let log = self.raft().log();
         let previous = std::mem::replace(&mut self.own.last_index, log.last_index());
         let added = (previous.0 + 1..=log.last_index().0).filter_map(|it| log.entry_at(Index(it)));
         for entry in added.filter(|it| raft.is_leader() && it.id.term == raft.current_term()) {
@@ -135,7 +136,8 @@ impl<'a> Rules<'a> {
     /// Records a violation unless `holds`. The detail continues a sentence about the server.
     fn require(&mut self, holds: bool, property: &'static str, detail: impl FnOnce() -> String) {
         if !holds && self.cluster.violation.is_none() {
-            let (id, term) = (self.raft().id(), self.raft().current_term());
+            let id = self.raft().id();
+            let term = self.raft().current_term();
             let detail = format!("in {term}, {id} {}", detail());
             self.cluster.violation = Some(Violation { property, detail });
         }

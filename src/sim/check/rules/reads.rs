@@ -47,7 +47,8 @@ pub(super) struct Arrival {
 impl Reads {
     pub(super) fn note_voters(&mut self, voters: &Membership) {
         if self.voters != *voters {
-            (self.voters, self.voter_changes) = (voters.clone(), self.voter_changes + 1);
+            self.voters = voters.clone();
+            self.voter_changes = self.voter_changes + 1;
         }
     }
 }
@@ -67,7 +68,8 @@ impl Rules<'_> {
     }
 
     pub(super) fn note_read_messages(&mut self, from: ServerId, batch: &MessageBatch) {
-        let (arrival, reads) = (self.arrival(), &mut self.own.reads);
+        let arrival = self.arrival();
+        let reads = &mut self.own.reads;
         for message in &batch.raft {
             if let Message::AppendEntriesReply(reply) = message
                 && reply.heartbeat_seq > HeartbeatSeq(0)
@@ -119,7 +121,8 @@ impl Rules<'_> {
     }
 
     pub(super) fn check_hedging(&mut self) {
-        let (raft, gateway) = (self.raft(), self.server.gateway());
+        let raft = self.raft();
+        let gateway = self.server.gateway();
         let is_idle = raft.leader().is_some_and(|it| it != raft.id() && !gateway.has_messages(it));
         let is_stalled = is_idle && gateway.awaits_read_index();
         let ticks = if is_stalled { self.own.reads.stalled_ticks + 1 } else { 0 };
@@ -150,7 +153,8 @@ impl Rules<'_> {
 
     /// If the voters have changed since, it is unknown which majority had to confirm the read.
     fn has_led_since(&self, arrival: Arrival, requester: ServerId) -> bool {
-        let (raft, reads) = (self.raft(), &self.own.reads);
+        let raft = self.raft();
+        let reads = &self.own.reads;
         let has_acked = |it| reads.heartbeat_acks[position(it)] > arrival.last_heartbeat;
         raft.membership().has_majority(|it| it == raft.id() || it == requester || has_acked(it))
             || self.server.lease_confirmations() > arrival.lease_confirmations

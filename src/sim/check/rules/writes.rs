@@ -87,7 +87,8 @@ impl Rules<'_> {
         {
             self.own.requests.mark_sent(origin);
         }
-        let (old, mark) = (self.own.writes.low_water_mark, encoding::low_water_mark(&command.0));
+        let old = self.own.writes.low_water_mark;
+        let mark = encoding::low_water_mark(&command.0);
         let passed = (old..mark).find(|it| self.is_pending(*it));
         self.require(passed.is_none(), "The low-water mark passes no pending write", || {
             format!("sends {request:?} with the mark {mark}, while {passed:?} is pending")
@@ -96,7 +97,9 @@ impl Rules<'_> {
     }
 
     pub(super) fn check_retries(&mut self) {
-        let (raft, gateway, writes) = (self.raft(), self.server.gateway(), &self.own.writes);
+        let raft = self.raft();
+        let gateway = self.server.gateway();
+        let writes = &self.own.writes;
         let is_idle = raft.leader().is_some_and(|it| it != raft.id() && !gateway.has_messages(it));
         let mut sent = writes.sent.range(writes.low_water_mark..).map(|(sequence, _)| *sequence);
         let oldest = sent.find(|it| is_idle && self.is_pending(*it));

@@ -84,7 +84,8 @@ impl ElectionChecker {
     }
 
     pub(super) fn on_event(&mut self, event: &Event, raft: &Raft) -> CheckResult {
-        let (members, id) = (raft.membership(), raft.id());
+        let members = raft.membership();
+        let id = raft.id();
         match event {
             Event::BecamePreCandidate { .. } => {
                 let elapsed = self.elapsed_ticks;
@@ -111,7 +112,8 @@ impl ElectionChecker {
                     "A leader has a majority of votes",
                     || format!("{id} leads {term} with {:?} of {members}", self.votes),
                 )?;
-                (self.is_leader, self.leaderless_terms) = (true, 0);
+                self.is_leader = true;
+                self.leaderless_terms = 0;
             }
             Event::BecameFollower { .. } => {
                 self.leaderless_terms += 1;
@@ -132,12 +134,14 @@ impl ElectionChecker {
     }
 
     pub(super) fn reset_timer(&mut self) {
-        (self.elapsed_ticks, self.fast_retry) = (0, false);
+        self.elapsed_ticks = 0;
+        self.fast_retry = false;
     }
 
     fn allow_fast_retry(&mut self, condition: bool) {
         if condition {
-            (self.elapsed_ticks, self.fast_retry) = (0, true);
+            self.elapsed_ticks = 0;
+            self.fast_retry = true;
         }
     }
 

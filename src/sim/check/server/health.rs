@@ -38,7 +38,9 @@ impl HealthChecker {
     }
 
     pub(super) fn after_tick(&mut self, server: &Server) -> CheckResult {
-        let (raft, health, id) = (server.raft(), server.health(), server.raft().id());
+        let raft = server.raft();
+        let health = server.health();
+        let id = server.raft().id();
         self.now_ticks += 1;
         if raft.is_leader() {
             self.maybe_in_contact_at = self.now_ticks;

@@ -104,7 +104,8 @@ impl StepDownChecker {
                     StepDownReason::Asked => self.requested,
                 };
                 ensure(is_justified, "A leader steps down only for a valid reason", || {
-                    let (id, members) = (raft.id(), raft.membership());
+                    let id = raft.id();
+                    let members = raft.membership();
                     format!("{id} steps down: {reason}; ticks since {members} replied: {silence:?}")
                 })?;
                 self.requested = false;
@@ -127,7 +128,8 @@ impl DiskStall {
     /// Counts a tick. Returns the number of consecutive ticks in which the disk completed no write
     /// while a majority already had the entry that the leader is waiting to sync.
     fn tick(&mut self, raft: &Raft) -> u32 {
-        let (status, durable) = (raft.status(), raft.durable());
+        let status = raft.status();
+        let durable = raft.durable();
         let has_entry = |server| {
             let mut peers = status.peers.iter();
             peers.any(|peer| peer.id == server && peer.match_index >= durable.awaited_index())

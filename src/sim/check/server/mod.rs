@@ -59,7 +59,8 @@ pub(crate) struct Expected {
 impl ServerChecker {
     /// Checkers for a server that has just started.
     pub(crate) fn new(raft: &Raft) -> ServerChecker {
-        let (timestamps, rules) = (TimestampChecker::new(raft), ServerRules::new(raft));
+        let timestamps = TimestampChecker::new(raft);
+        let rules = ServerRules::new(raft);
         ServerChecker { timestamps, rules, ..ServerChecker::default() }
     }
 

@@ -103,7 +103,8 @@ impl ReplicationChecker {
                     reply.heartbeat_seq <= received,
                     "A heartbeat ack matches a heartbeat of its term",
                     || {
-                        let (id, to) = (raft.id(), id_of(to));
+                        let id = raft.id();
+                        let to = id_of(to);
                         format!(
                             "{id} has received only {received:?} from {to}, but sends {reply:?}"
                         )
@@ -144,7 +145,8 @@ impl ReplicationChecker {
         match event {
             Event::BecameLeader { .. } => {
                 for peer in &mut self.peers {
-                    (peer.ticks_since_append, peer.ticks_since_ack_request) = (0, 0);
+                    peer.ticks_since_append = 0;
+                    peer.ticks_since_ack_request = 0;
                 }
                 Ok(())
             }

@@ -29,7 +29,8 @@ impl TimestampChecker {
 
     /// Call after every step, with the reading of the server's clock.
     pub(crate) fn check(&mut self, raft: &Raft, now_ms: u64) -> CheckResult {
-        let (last, timestamp) = (raft.log().last_index(), raft.last_timestamp());
+        let last = raft.log().last_index();
+        let timestamp = raft.last_timestamp();
         // The cluster's first entry takes the wall-clock time instead.
         let is_own = raft.is_leader() && last > self.last && self.last > Index::ZERO;
         let now = Timestamp(self.timestamp.0 + now_ms - self.stored_at_ms);
@@ -42,7 +43,8 @@ impl TimestampChecker {
             )
         })?;
         if timestamp != self.timestamp {
-            (self.timestamp, self.stored_at_ms) = (timestamp, now_ms);
+            self.timestamp = timestamp;
+            self.stored_at_ms = now_ms;
         }
         self.last = last;
         Ok(())

@@ -63,7 +63,8 @@ impl TypedProfile {
         let group = (kind == "stream").then(|| self.choose(random, &GROUPS));
         let line = match (group, random.below(5)) {
             (Some(group), _) => {
-                let (consumer, count) = (random.pick(&CONSUMERS), random.between(1, 2));
+                let consumer = random.pick(&CONSUMERS);
+                let count = random.between(1, 2);
                 let options = format!("COUNT {count} BLOCK {timeout_ms}");
                 format!("XREADGROUP GROUP {group} {consumer} {options} STREAMS {names} >")
             }

@@ -18,9 +18,12 @@ const RUN_MS: u64 = 15_000;
 impl TypedProfile {
     pub(super) fn reading_call(&self, random: &mut Random) -> String {
         let kind = self.any_type(random);
-        let (key, other) = (text(&self.key(random, kind)), text(&self.key(random, kind)));
-        let (element, count) = (self.element(random), self.count(random));
-        let (start, stop) = (position(random), position(random));
+        let key = text(&self.key(random, kind));
+        let other = text(&self.key(random, kind));
+        let element = self.element(random);
+        let count = self.count(random);
+        let start = position(random);
+        let stop = position(random);
         match (kind, random.below(6)) {
             (Type::Hash, 0) => format!("HGET {key} {element}"),
             (Type::Hash, 1) => format!("HMGET {key} {}", self.elements(random).join(" ")),
@@ -64,7 +67,8 @@ impl TypedProfile {
     }
 
     fn hash_call(&self, random: &mut Random, [key, ..]: &[String; 3]) -> String {
-        let (field, fields) = (self.element(random), self.elements(random));
+        let field = self.element(random);
+        let fields = self.elements(random);
         match random.below(8) {
             0..3 => {
                 let pair = |field| format!("{field} {}", element(random.below(COMMON_ELEMENTS)));
@@ -77,8 +81,10 @@ impl TypedProfile {
     }
 
     fn list_call(&self, random: &mut Random, [key, other, _]: &[String; 3]) -> String {
-        let (element, count) = (self.element(random), self.count(random));
-        let (end, at) = (random.pick(&["L", "R"]), position(random));
+        let element = self.element(random);
+        let count = self.count(random);
+        let end = random.pick(&["L", "R"]);
+        let at = position(random);
         match random.below(14) {
             0..5 => format!("{end}PUSH {key} {}", self.elements(random).join(" ")),
             5 => format!("{end}POP {key}"),
@@ -106,7 +112,8 @@ impl TypedProfile {
     }
 
     fn sorted_set_call(&self, random: &mut Random, [key, other, target]: &[String; 3]) -> String {
-        let (members, count) = (self.elements(random), self.count(random));
+        let members = self.elements(random);
+        let count = self.count(random);
         match random.below(12) {
             0..5 => {
                 let condition = random.pick(&["", "", "", "NX", "XX", "GT"]);
@@ -166,7 +173,8 @@ fn deadline_call(random: &mut Random, key: &str) -> String {
         2 | 3 => ("HPEXPIREAT", "PXAT", at_ms),
         _ => ("HPEXPIRE", "PX", random.pick(&[0, 10, 50, 50, 200, 500])),
     };
-    let (expiry, fields) = (format!("{option} {time}"), expiring_fields(random, ""));
+    let expiry = format!("{option} {time}");
+    let fields = expiring_fields(random, "");
     match random.below(12) {
         0..5 => {
             let condition = random.pick(&["", "", "", "FNX", "FXX"]);

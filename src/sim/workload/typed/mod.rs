@@ -166,7 +166,8 @@ impl TypedProfile {
             let call = parse_call(&self.writing_call(random, op_id));
             return self.statement(random, Action::Call(call));
         }
-        let (key, id) = (self.any_key(random), Bytes::from(format!("{op_id}.")));
+        let key = self.any_key(random);
+        let id = Bytes::from(format!("{op_id}."));
         let command = match random.below(60) {
             0 => Command::Delete { keys: vec![key, id] },
             1 => Command::set(key, id, Condition::IfPresent),
@@ -193,7 +194,8 @@ impl TypedProfile {
             return self.write_with_id(random, op_id);
         }
         let kind = self.any_type(random);
-        let (key, new_key) = (self.key(random, kind), self.key(random, kind));
+        let key = self.key(random, kind);
+        let new_key = self.key(random, kind);
         let command = match random.below(30) {
             0..3 => {
                 let deadline = Deadline::In(random.pick(&[0, 10, 50, 200, 1_000, 5_000]));
@@ -215,8 +217,10 @@ impl TypedProfile {
 
     /// A call on a collection, or one that involves a whole database or two.
     fn writing_statement(&self, random: &mut Random, op_id: usize) -> Statement {
-        let (database, other) = (self.database(random), self.database(random));
-        let (key, target) = (text(&self.any_key(random)), other.number());
+        let database = self.database(random);
+        let other = self.database(random);
+        let key = text(&self.any_key(random));
+        let target = other.number();
         let may_clear = |database| self.flushes_first || database != Database::FIRST;
         let line = match random.below(80) {
             0 if may_clear(database) => "FLUSHDB".to_owned(),

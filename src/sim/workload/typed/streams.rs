@@ -23,7 +23,8 @@ impl TypedProfile {
     }
 
     pub(super) fn stream_write(&self, random: &mut Random, key: &str, op_id: usize) -> String {
-        let (group, consumer) = (self.choose(random, &GROUPS), random.pick(&CONSUMERS));
+        let group = self.choose(random, &GROUPS);
+        let consumer = random.pick(&CONSUMERS);
         let count = random.between(1, 3);
         let read = format!("XREADGROUP GROUP {group} {consumer} COUNT {count} STREAMS {key}");
         // Until a stream has entries, there is nothing to acknowledge or claim.

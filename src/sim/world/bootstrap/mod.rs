@@ -125,7 +125,8 @@ impl BootstrapRun {
             false => Place::empty(world.servers, draw_mode(&mut random, &plan)),
         };
         let places = (0..world.servers).map(place).collect();
-        let (timers, checker) = Default::default();
+        let timers = Default::default();
+        let checker = Default::default();
         let mut damage_random = Random::stream(world.seed, stream::DAMAGE);
         let damage_rate =
             Feature::Repair.choose(world.seed, damage_random.pick(&[7_000, 10_000]), 0);
@@ -148,7 +149,8 @@ impl BootstrapRun {
 
 impl Place {
     fn empty(file_places: usize, mode: Mode) -> Place {
-        let (founding, process) = (None, None);
+        let founding = None;
+        let process = None;
         Place {
             file_places,
             mode,
@@ -206,7 +208,8 @@ impl World {
     }
 
     fn set_timer(&mut self, delay: Micros, timer: Timer) {
-        let (at, run) = (self.now + delay, self.run());
+        let at = self.now + delay;
+        let run = self.run();
         run.sequence += 1;
         run.timers.insert((at, run.sequence), timer);
         self.queue.push(at, Event::Poll);
@@ -247,9 +250,12 @@ impl World {
             self.run().checker.on_new_token(token);
             self.host_mut(host).directory = token;
         }
-        let (token, now_ms) = (self.host(host).directory, self.empty_clock_ms());
+        let token = self.host(host).directory;
+        let now_ms = self.empty_clock_ms();
         let place = &mut self.run().places[usize::from(host)];
-        let (cluster, mode, file) = (CLUSTER.to_owned(), place.mode, place.file());
+        let cluster = CLUSTER.to_owned();
+        let mode = place.mode;
+        let file = place.file();
         let setup = Setup { mode, cluster, place: id_of(host).0, token, file, is_damaged };
         place.process = Some(EmptyServer {
             rule: Bootstrap::new(setup, now_ms),
@@ -292,10 +298,13 @@ impl World {
         if naming::generation(id.0) > 0 {
             self.coverage.exercise(Feature::Replacement);
         }
-        let (token, run) = (self.host(host).directory, self.run());
+        let token = self.host(host).directory;
+        let run = self.run();
         run.checker.on_created(id, token, founding.is_some())?;
         let place = &mut run.places[usize::from(host)];
-        (place.is_empty, place.founding, place.process) = (false, founding, None);
+        place.is_empty = false;
+        place.founding = founding;
+        place.process = None;
         place.is_damaged = false;
         // A message names its sender and receiver by their hosts.
         self.network.discard_messages(host);

@@ -27,7 +27,9 @@ pub(super) struct ReadReplicas {
 impl ReadReplicas {
     pub(super) fn draw(seed: u64, founders: usize, servers: usize) -> ReadReplicas {
         let mut random = Random::stream(seed, stream::READ_REPLICAS);
-        let (mut hosts, mut to_promote, mut to_remove) = (0, 0, 0);
+        let mut hosts = 0;
+        let mut to_promote = 0;
+        let mut to_remove = 0;
         let has_replicas = Feature::ReadReplicas.is_high(seed);
         for host in (founders..servers).filter(|_| has_replicas) {
             match random.below(6) {
@@ -92,7 +94,8 @@ impl World {
 
     /// A replica that is running gets its id back. `admit_joiners` adds one whose disk is empty.
     fn remove_or_add_again(&mut self, leader: HostId, replica: HostId) {
-        let (id, place) = (self.id(replica), id_of(replica).0);
+        let id = self.id(replica);
+        let place = id_of(replica).0;
         if self.is_change_due(leader, replica) {
             self.trace(|| format!("the operator removes {id}"));
             let _refused = self.server(leader).remove_server(id);

@@ -27,7 +27,8 @@ impl World {
             if !self.place(joiner).is_some_and(|it| it.is_empty && it.mode == Mode::Join) {
                 continue;
             }
-            let (place, token) = (id_of(joiner).0, self.host(joiner).directory);
+            let place = id_of(joiner).0;
+            let token = self.host(joiner).directory;
             let is_replica = self.run().replicas.contains(joiner);
             let leader = self.server(host);
             let latest = leader.roster().get(place).map(|record| ServerId(record.server));

@@ -40,7 +40,8 @@ impl World {
                 let timeout = if targets.is_empty() { 0 } else { self.run().plan.round_timeout };
                 self.set_timer(timeout, Timer::Empty(host, round, Step::EndRound));
                 for target in targets {
-                    let (to, inquiry) = (host_at(&target), inquiry.clone());
+                    let to = host_at(&target);
+                    let inquiry = inquiry.clone();
                     self.transmit(host, to, Timer::Inquiry { from: host, round, target, inquiry });
                 }
                 Ok(())
@@ -57,8 +58,10 @@ impl World {
 
     /// Sends an inquiry or an answer.
     fn transmit(&mut self, from: HostId, to: HostId, arrival: Timer) {
-        let (network, has_faults) = (self.plan.network.clone(), !self.nemesis.stopped);
-        let (reaches, run) = (self.network.reaches(from, to), self.run());
+        let network = self.plan.network.clone();
+        let has_faults = !self.nemesis.stopped;
+        let reaches = self.network.reaches(from, to);
+        let run = self.run();
         if !reaches || run.random.chance(network.loss) {
             return;
         }
@@ -111,7 +114,8 @@ impl World {
 
     /// A running server has tried to connect to a host whose disk is empty.
     pub(in crate::sim::world) fn observe_dial(&mut self, from: HostId, to: HostId) {
-        let (dialler, now_ms) = (self.id(from), self.empty_clock_ms());
+        let dialler = self.id(from);
+        let now_ms = self.empty_clock_ms();
         if let Some(server) = self.empty_server(to) {
             let address = addresses_of(id_of(from).0).peer;
             server.rule.observe_dial(dialler, Some(address), now_ms);
@@ -162,7 +166,8 @@ impl World {
         if running.iter().all(|server| self.is_empty(host_of(*server))) {
             return Ok(());
         }
-        let (committed, run) = (self.safety.committed_count(), self.run());
+        let committed = self.safety.committed_count();
+        let run = self.run();
         run.places[usize::from(host)].has_reported_loss = true;
         run.checker.on_verdict(committed, !run.wipes.spares_majority)
     }

@@ -9,7 +9,10 @@ use crate::sim::run::{Options, run_to_end};
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn runs_replace_servers_grow_and_lose_majorities() {
-    let (mut replaced, mut replaced_twice, mut grown, mut lost) = (0, 0, 0, 0);
+    let mut replaced = 0;
+    let mut replaced_twice = 0;
+    let mut grown = 0;
+    let mut lost = 0;
     let mut replicas_replaced = 0;
     for seed in (0..40).map(bootstrap_seed) {
         let mut world = World::new(Plan::draw(seed, None, Kinds::ALL), Trace::off());

@@ -52,7 +52,8 @@ impl World {
             if is_replacing && self.run().random.chance(AWAITS_REPLACEMENT) {
                 return 0;
             }
-            let (servers, leader) = (self.plan.servers, self.newest_leader());
+            let servers = self.plan.servers;
+            let leader = self.newest_leader();
             Wipes::victims(&mut self.run().random, servers, leader)
         });
         for host in hosts_in(victims) {
@@ -73,7 +74,8 @@ impl World {
     /// Sometimes schedules a fault on a second disk. A server finds damage when it starts, and a
     /// power failure restarts several servers at once, so several may find damage together.
     fn damage_another(&mut self, is_damage: bool) {
-        let (servers, run) = (self.plan.servers, self.run());
+        let servers = self.plan.servers;
+        let run = self.run();
         if is_damage && run.damage_random.chance(5_000) {
             let other = run.damage_random.position(servers);
             self.set_timer(0, Timer::Wipe(Some(1 << other)));
@@ -110,7 +112,8 @@ impl World {
     }
 
     pub(super) fn wipe(&mut self, host: HostId, is_damage: bool) {
-        let (id, had_id) = (self.id(host), !self.is_empty(host));
+        let id = self.id(host);
+        let had_id = !self.is_empty(host);
         let whose = if had_id { format!("which was {id}") } else { "which was empty".to_owned() };
         let what = if is_damage { "finds its disk damaged" } else { "loses its disk" };
         self.trace(|| format!("FAULT: {}, {whose}, {what}", id_of(host)));
@@ -119,15 +122,19 @@ impl World {
         self.true_time.on_wipe(host);
         let mut place = self.place_after_wipe(host);
         if is_damage {
-            (place.is_damaged, place.mode) = (true, Mode::Bootstrap);
+            place.is_damaged = true;
+            place.mode = Mode::Bootstrap;
         }
         let run = self.bootstrap.as_mut().expect("only such runs lose disks");
-        let (machine, token) = (&mut self.hosts[usize::from(host)], run.random.bits());
+        let machine = &mut self.hosts[usize::from(host)];
+        let token = run.random.bits();
         run.wipes.left -= 1;
         run.checker.on_wipe(id, machine.disk.durable(), token);
         machine.disk = Disk::new(token, host.into(), &self.plan.disk);
-        (machine.directory, machine.clock_offset_ms) = (token, None);
-        (machine.committed, machine.compacted) = (Index::ZERO, None);
+        machine.directory = token;
+        machine.clock_offset_ms = None;
+        machine.committed = Index::ZERO;
+        machine.compacted = None;
         run.places[usize::from(host)] = place;
         if run.places.iter().all(|place| place.is_empty && !place.is_damaged) {
             run.checker.on_all_empty();
@@ -139,10 +146,12 @@ impl World {
 
     /// Once the cluster is running, a new disk comes with the file that lists all places.
     fn place_after_wipe(&mut self, host: HostId) -> Place {
-        let (servers, has_run) = (self.plan.servers, self.stats.leaders > 0);
+        let servers = self.plan.servers;
+        let has_run = self.stats.leaders > 0;
         let has_roster = (self.view().running())
             .any(|(_, it)| it.server.cluster().version() >= ClusterVersion::OLDEST_SERVED);
-        let (has_joined, run) = (!self.is_empty(host), self.run());
+        let has_joined = !self.is_empty(host);
+        let run = self.run();
         let mode = match has_roster {
             _ if run.replicas.must_only_join(host, has_joined) => Mode::Join,
             true => draw_mode(&mut run.random, &run.plan),

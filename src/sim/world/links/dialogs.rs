@@ -58,7 +58,8 @@ impl World {
 
     fn play_line(&mut self, dialog: &mut Dialog, line: &str) -> CheckResult {
         let (verb, text) = line[2..].split_once(' ').unwrap_or((&line[2..], ""));
-        let (host, client) = (dialog.host, usize::from(line.starts_with('b')));
+        let host = dialog.host;
+        let client = usize::from(line.starts_with('b'));
         let socket = Arc::clone(&dialog.clients[client].1);
         match verb {
             "sends" => socket.lock().sent.extend(text.split('|').flat_map(encode)),

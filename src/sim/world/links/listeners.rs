@@ -63,10 +63,14 @@ impl World {
         }
         let open = self.links.open_at(host, |role| matches!(role, Role::Listener(_)));
         if open.len() >= LISTENERS_MAX {
-            let (number, leaves) = (self.links.random.pick(&open), self.links.random.chance(2_000));
+            let number = self.links.random.pick(&open);
+            let leaves = self.links.random.chance(2_000);
             return if leaves { self.leave_link(number, Leaving::Closes) } else { Ok(()) };
         }
-        let (from, read_index, skipped_to, expected) = Default::default();
+        let from = Default::default();
+        let read_index = Default::default();
+        let skipped_to = Default::default();
+        let expected = Default::default();
         let listener =
             Listener { feature, from, read_index, index_offset: 0, skipped_to, expected };
         let number = self.open_link(host, Role::Listener(listener));
@@ -167,7 +171,8 @@ impl Link {
             cache.retain(|(_, key), _| !is_named(key) && !bytes.ends_with(b"\n_\r\n"));
             return Ok((cache.len() < cached).then_some(Feature::Tracking));
         }
-        let (mut encoded, mut feature) = (Vec::new(), None);
+        let mut encoded = Vec::new();
+        let mut feature = None;
         if let Role::Listener(listener) = &mut self.role
             && let Some((_, push)) = listener.expected.pop_front()
         {

@@ -150,7 +150,10 @@ impl Links {
     }
 
     pub(super) fn stabilize(&mut self) {
-        (self.delay_max, self.splits, self.stalls, self.capacity_bytes) = (0, 0, 0, usize::MAX);
+        self.delay_max = 0;
+        self.splits = 0;
+        self.stalls = 0;
+        self.capacity_bytes = usize::MAX;
     }
 
     /// The links to `host` whose clients have not left, and that have such a role.
@@ -196,7 +199,9 @@ impl Link {
         written.expect("writing to memory cannot fail");
         self.sent_bytes += bytes.len() as u64;
         self.socket.lock().sent.extend(bytes);
-        let (ends_at, submitted, answer) = (self.sent_bytes, None, None);
+        let ends_at = self.sent_bytes;
+        let submitted = None;
+        let answer = None;
         self.awaited.push_back(Awaited {
             purpose,
             ends_at,
@@ -334,10 +339,13 @@ impl World {
         let Some(link) = all.get_mut(&number) else { return Ok(()) };
         link.is_scheduled = false;
         let bytes_max = if random.chance(*splits) { 1 + random.position(40) } else { usize::MAX };
-        let (host, id, mut tcp) = (link.host, link.id, link.socket.lock());
+        let host = link.host;
+        let id = link.id;
+        let mut tcp = link.socket.lock();
         tcp.capacity_bytes = *capacity_bytes;
         let is_reported = tcp.is_moving() && tcp.carry(bytes_max, &mut link.received);
-        let (is_split, has_ended) = (!tcp.sent.is_empty(), tcp.has_output_ended());
+        let is_split = !tcp.sent.is_empty();
+        let has_ended = tcp.has_output_ended();
         drop(tcp);
         if is_split {
             self.coverage.exercise(Feature::SlowSockets);

@@ -40,7 +40,8 @@ impl Link {
     pub(in crate::sim::world) fn finish_wait(&mut self, answer: Answer) {
         let is_wait = |it: &&mut Awaited| matches!(it.purpose, Purpose::Wait(..));
         let wait = self.awaited.iter_mut().find(is_wait).expect("the link has a wait");
-        (wait.submitted, wait.answer) = (Some((Slot(u64::MAX), None)), Some(answer));
+        wait.submitted = Some((Slot(u64::MAX), None));
+        wait.answer = Some(answer);
     }
 }
 
@@ -86,7 +87,8 @@ impl World {
     ) -> CheckResult {
         let Answered { client, slot, answer } = it;
         let Some(number) = self.link_at(host, *client) else { return Ok(()) };
-        let (is_scarce, link) = (self.process(host).memory.is_scarce(), self.link(number));
+        let is_scarce = self.process(host).memory.is_scarce();
+        let link = self.link(number);
         if link.start_slots.remove(slot).is_some() {
             link.take_read_index(answer);
             return Ok(());
@@ -126,7 +128,8 @@ impl World {
     /// Call at each tick of `host`.
     pub(in crate::sim::world) fn check_links(&mut self, host: HostId) -> CheckResult {
         let process = self.hosts[usize::from(host)].running();
-        let (ticks, is_server_idle) = (process.ticks, process.is_idle_for_clients());
+        let ticks = process.ticks;
+        let is_server_idle = process.is_idle_for_clients();
         for number in process.links.values() {
             let link = self.links.all.get_mut(number).expect("the link exists");
             let arrivals = link.in_gateway.iter().map(|(slot, it)| (slot, &it.0));
@@ -191,14 +194,16 @@ impl World {
         let link = self.links.all.get_mut(&number).expect("the link exists");
         let outcome = link.judge(&awaited, bytes)?;
         if bytes[0] == b'-' {
-            (link.has_failed, link.database) = (true, None);
+            link.has_failed = true;
+            link.database = None;
         }
         for later in link.awaited.iter().filter(|it| it.ends_at <= arrived_bytes) {
             if let (Outcome::Refused, Purpose::Operation(op_id, _)) = (&outcome, &later.purpose) {
                 self.clients.history[*op_id].follows_refusal = true;
             }
         }
-        let (host, origin) = (link.host, link.origin_of(&awaited.purpose));
+        let host = link.host;
+        let origin = link.origin_of(&awaited.purpose);
         self.waits.deliveries.received.extend(origin);
         if matches!(link.role, Role::Consumer(_)) {
             // It had read its earlier replies before it sent this request.

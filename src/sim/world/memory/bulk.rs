@@ -32,7 +32,8 @@ impl BulkClient {
     /// Each request gets a string of `value_bytes`.
     pub(super) fn new(request: String, value_bytes: usize, count: usize) -> BulkClient {
         let missing_bytes = count * (format!("${value_bytes}\r\n\r\n").len() + value_bytes);
-        let (input_bytes, request) = (count * request.len(), request.into_bytes());
+        let input_bytes = count * request.len();
+        let request = request.into_bytes();
         BulkClient { request, input_bytes, missing_bytes, ..BulkClient::default() }
     }
 
@@ -52,7 +53,8 @@ impl SimulatedSocket for Mutex<BulkClient> {
     fn receive(&self, received: &mut Vec<u8>, bytes_max: usize) -> io::Result<usize> {
         self.take_error().map_or(Ok(()), Err)?;
         let it = &mut *self.lock();
-        let (start, end) = (it.taken_bytes, it.arrived_bytes.min(it.taken_bytes + bytes_max));
+        let start = it.taken_bytes;
+        let end = it.arrived_bytes.min(it.taken_bytes + bytes_max);
         while it.taken_bytes < end {
             let rest = &it.request[it.taken_bytes % it.request.len()..];
             let part = &rest[..rest.len().min(end - it.taken_bytes)];

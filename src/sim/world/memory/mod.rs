@@ -81,10 +81,12 @@ impl MemoryModel {
 impl World {
     /// Call at each tick of `host`.
     pub(super) fn run_memory(&mut self, host: HostId) -> CheckResult {
-        let (now, is_loading) = (self.now, !self.nemesis.stopped && host < 2);
+        let now = self.now;
+        let is_loading = !self.nemesis.stopped && host < 2;
         let model = &mut self.process(host).memory;
         let Some(random) = &mut model.random else { return Ok(()) };
-        let (uncounted_bytes, store_bytes) = (model.fragmented_bytes, model.store_bytes);
+        let uncounted_bytes = model.fragmented_bytes;
+        let store_bytes = model.store_bytes;
         if is_loading && model.clients.is_empty() && random.chance(300) {
             draw_clients(random, now).into_iter().for_each(|it| drop(self.connect_bulk(host, it)));
         }
@@ -230,7 +232,8 @@ impl World {
 
     /// Ends a run: a worker pops jobs and does not read them, and its server stops gracefully.
     pub(super) fn run_graceful_stop(&mut self) -> CheckResult {
-        let (host, jobs) = (self.newest_leader(), 4);
+        let host = self.newest_leader();
+        let jobs = 4;
         if self.has_lost_majority() || self.hosts_at(ClusterVersion::LATEST) & 1 << host == 0 {
             return Ok(());
         }
@@ -257,13 +260,13 @@ impl World {
 
 /// Clients that pause in the middle of their pipelines.
 fn draw_clients(random: &mut Random, now: Micros) -> Vec<BulkClient> {
-    let (value_bytes, late_bytes) =
-        (random.pick(&[30_000, 200_000, 1_500_000]), random.pick(&[0, 0, 9]));
+    let value_bytes = random.pick(&[30_000, 200_000, 1_500_000]);
+    let late_bytes = random.pick(&[0, 0, 9]);
     let request = format!("*2\r\n$4\r\nECHO\r\n${value_bytes}\r\n{}\r\n", "x".repeat(value_bytes));
     let clients = (0..random.between(8, 30)).map(|_| {
         let mut client = BulkClient::new(request.clone(), value_bytes, 1_500_000 / value_bytes);
-        (client.paused_until, client.late_bytes) =
-            (now + random.between(SECOND, 3 * SECOND), late_bytes);
+        client.paused_until = now + random.between(SECOND, 3 * SECOND);
+        client.late_bytes = late_bytes;
         client
     });
     clients.collect()

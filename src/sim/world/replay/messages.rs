@@ -45,7 +45,8 @@ impl World {
                 if it.packets.contains_key(&number) {
                     continue;
                 }
-                let (from, to) = (self.id(packet.from).0, self.id(packet.to).0);
+                let from = self.id(packet.from).0;
+                let to = self.id(packet.to).0;
                 let mut messages = Vec::new();
                 for mut summary in self.summarize(&packet.content) {
                     let mut is_duplicate = packet.connection == 0;

@@ -92,10 +92,12 @@ impl World {
     }
 
     fn record_server(&self, host: HostId) {
-        let (id, notes) = (self.id(host).0, self.notes(host));
+        let id = self.id(host).0;
+        let notes = self.notes(host);
         let unless_frozen = |it| self.frozen_until(host).map_or(it, |_| Condition::Paused);
         if let Some(process) = &self.host(host).process {
-            let (raft, condition) = (process.server.raft(), unless_frozen(Condition::Up));
+            let raft = process.server.raft();
+            let condition = unless_frozen(Condition::Up);
             let state = (ServerState::of(raft), raft.log());
             capture(|it| it.recorder.server(state, condition, notes, &sentences::command));
         } else if self.runs_empty(host) {
@@ -109,7 +111,8 @@ impl World {
 
     /// Labels for the faults of a host.
     fn notes(&self, host: HostId) -> Vec<String> {
-        let (machine, disk) = (self.host(host), &self.host(host).disk);
+        let machine = self.host(host);
+        let disk = &self.host(host).disk;
         let percent = machine.tick_percent;
         let drifts = percent != 100 && percent != self.plan.tick_percent[usize::from(host)];
         let notes = [

@@ -85,7 +85,8 @@ fn the_steps_add_up_to_the_last_state_of_the_run() {
 
 #[test]
 fn the_messages_that_arrive_are_those_of_the_trace() {
-    let (mut lost, mut duplicates) = (0, 0);
+    let mut lost = 0;
+    let mut duplicates = 0;
     let seed_with = |ordered| {
         let fits =
             |it: &Plan| it.servers > 2 && it.network.ordered == ordered && it.network.twice > 500;
@@ -132,7 +133,8 @@ fn a_recording_ends_with_the_read_that_is_not_linearizable() {
     assert_eq!((offender.op_id, Some(offender.step)), (op_id, ret));
 
     let world = run_until_reply(seed, offender.step - 50..offender.step + 50, Some(op_id));
-    let (recording, entry) = (take_recording(), &world.clients.history[op_id]);
+    let recording = take_recording();
+    let entry = &world.clients.history[op_id];
     let last = items(&recording["steps"]).last().expect("a step")["events"].to_string();
     assert!(last.contains(&format!("answers client {}: GET", entry.client)), "{last}");
 }

@@ -37,11 +37,15 @@ fn check_random_journal(seed: u64) -> usize {
     let disk = RecordingDisk::default();
     let options = Options { segment_bytes: 400, ..Options::new(7, 1) };
     recovery::create(&disk, options.journal_id).expect("an empty disk");
-    let (mut snapshot, mut term, mut tasks) = (SnapshotId::NONE, Term(1), 0);
+    let mut snapshot = SnapshotId::NONE;
+    let mut term = Term(1);
+    let mut tasks = 0;
     let (mut journal, _) = recovery::open(disk.clone(), options, snapshot).expect("a journal");
-    let (mut log, timestamp) = (Vec::<Entry>::new(), Timestamp(1));
+    let mut log = Vec::<Entry>::new();
+    let timestamp = Timestamp(1);
     for step in 0..40_u8 {
-        let (length, mut base) = (log.len() as u64, None);
+        let length = log.len() as u64;
+        let mut base = None;
         match below(10) {
             0 | 1 => term = term.next(),
             // Within one term, this repeats ids with other payloads.
@@ -49,7 +53,8 @@ fn check_random_journal(seed: u64) -> usize {
             5 => {
                 let index = snapshot.last.index.plus(1 + below(length + 3));
                 snapshot = SnapshotId { last: EntryId::new(term, index), timestamp };
-                (base, log) = (Some(snapshot), Vec::new());
+                base = Some(snapshot);
+                log = Vec::new();
             }
             6 if length > 0 => {
                 let at = below(length) as usize;

@@ -51,7 +51,8 @@ fn two_servers_use_tls_if_both_can_and_plain_text_if_both_may() {
 
 #[test]
 fn a_bad_certificate_on_either_side_does_not_lead_to_plain_text() {
-    let (pki, foreign) = (Pki::new(), Pki::new());
+    let pki = Pki::new();
+    let foreign = Pki::new();
     let ours = optional(pki.server(CLUSTER, 1));
     // This dialler trusts our CA, and we do not trust its own.
     let both = [&pki, &foreign].map(|it| it.authority.own().certificate.clone()).concat();

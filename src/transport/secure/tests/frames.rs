@@ -7,7 +7,9 @@ use crate::transport::link::{PeerLink, Sent};
 use crate::transport::listener::ReceiveError;
 
 fn link() -> (PeerLink, Inbound) {
-    let (pki, (listener, address), link) = (Pki::new(), listen(), PeerLink::default());
+    let pki = Pki::new();
+    let (listener, address) = listen();
+    let link = PeerLink::default();
     let first = pki.server(CLUSTER, 1);
     let acceptor = thread::spawn(move || accept_as_first(next_connection(&listener), Some(&first)));
     let (dialled, session) = dial_first(address, Some(&pki.server(CLUSTER, 2))).expect("a link");
@@ -27,7 +29,8 @@ fn message(number: u64) -> PeerMessage {
 #[test]
 fn a_full_socket_leaves_a_remainder_and_every_frame_arrives_once() {
     let (link, mut inbound) = link();
-    let (mut guard, mut sent) = (link.lock_if_up().expect("it is up"), 0);
+    let mut guard = link.lock_if_up().expect("it is up");
+    let mut sent = 0;
     let mut send = || {
         let gateway = (sent..sent + 5000).map(message).collect();
         sent += 5000;
@@ -54,7 +57,8 @@ fn each_side_notices_that_the_other_has_closed_without_a_tls_alert() {
     link.close();
     assert!(matches!(receive(&mut inbound), Err(ReceiveError::Closed)));
 
-    let (link, start) = (self::link().0, Instant::now());
+    let link = self::link().0;
+    let start = Instant::now();
     while link.check_open() {
         assert!(start.elapsed() < TIMEOUT, "the close goes unnoticed");
         thread::yield_now();

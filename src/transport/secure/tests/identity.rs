@@ -9,7 +9,8 @@ fn greet(
     config: &Arc<rustls::ClientConfig>,
     claimed: &Identity,
 ) -> Result<Identity, HandshakeError> {
-    let (host, deadline) = (ServerName::from(socket.peer_addr()?.ip()), Instant::now() + TIMEOUT);
+    let host = ServerName::from(socket.peer_addr()?.ip());
+    let deadline = Instant::now() + TIMEOUT;
     let connection = ClientConnection::new(Arc::clone(config), host).expect("a configuration");
     let session = complete(connection.into(), socket, deadline)?;
     let channel = Channel { socket, session: Some(&session) };
@@ -70,7 +71,8 @@ fn a_dialler_is_accepted_only_as_the_server_in_its_certificate() {
 
 #[test]
 fn an_acceptor_must_have_the_certificate_of_the_dialled_server() {
-    let (pki, foreign) = (Pki::new(), Pki::new());
+    let pki = Pki::new();
+    let foreign = Pki::new();
     let second = pki.server(CLUSTER, 2);
     for (acceptor, reason) in [
         (pki.server(CLUSTER, 3), "names server 3, not server 1"),
@@ -91,9 +93,11 @@ fn an_acceptor_must_have_the_certificate_of_the_dialled_server() {
 #[test]
 fn an_acceptor_cannot_answer_for_another_server() {
     let pki = Pki::new();
-    let (first, second) = (pki.server(CLUSTER, 1), pki.server(CLUSTER, 2));
+    let first = pki.server(CLUSTER, 1);
+    let second = pki.server(CLUSTER, 2);
     for peers in [&PEERS[..], &[]] {
-        let (history, deadline) = (History::default(), Instant::now() + TIMEOUT);
+        let history = History::default();
+        let deadline = Instant::now() + TIMEOUT;
         let (_, dialled) = connected(
             |socket| {
                 let opening = Opening::receive(socket, Some(&first)).expect("a hello");
@@ -122,7 +126,8 @@ fn only_a_listed_peer_with_its_own_certificate_can_inject_a_fault() {
         (2, identity("theirs", 2), 1, Some("their cluster id")),
         (2, identity(CLUSTER, 2), 3, Some("n3 was expected here")),
     ] {
-        let (tls, mut injected) = (pki.server(CLUSTER, certified), None);
+        let tls = pki.server(CLUSTER, certified);
+        let mut injected = None;
         let sent = ClusterFault::Partition { groups: vec![[1, 2].into(), [3].into()] };
         let (_, reply) = connected(
             |socket| {

@@ -6,12 +6,15 @@ use crate::transport::handshake::inquiry::{Party, Request, Topic};
 
 #[test]
 fn reports_share_a_connection_and_a_closed_one_is_replaced() {
-    let (pki, (listener, address)) = (Pki::new(), listen());
-    let (first, second) = (pki.server(CLUSTER, 1), pki.server(CLUSTER, 2));
+    let pki = Pki::new();
+    let (listener, address) = listen();
+    let first = pki.server(CLUSTER, 1);
+    let second = pki.server(CLUSTER, 2);
     let acceptor = thread::spawn(move || {
         for connection in 0..2 {
             let opening = Opening::receive(next_connection(&listener), Some(&first));
-            let (ours, respond) = (Party::new(CLUSTER, 1), |_| Ok(vec![connection]));
+            let ours = Party::new(CLUSTER, 1);
+            let respond = |_| Ok(vec![connection]);
             opening.expect("a request").answer_inquiries(&ours, respond).expect("it has replied");
         }
     });

@@ -46,7 +46,8 @@ impl Pki {
     }
 
     fn issue(&self, cluster: &str, server: u32, validity: Validity) -> Issued {
-        let (name, hosts) = (PeerName::new(cluster, server), ["127.0.0.1".to_owned()]);
+        let name = PeerName::new(cluster, server);
+        let hosts = ["127.0.0.1".to_owned()];
         self.authority.issue_server(&name, &hosts, validity).expect("a certificate")
     }
 

@@ -33,7 +33,8 @@ fn hello() -> Vec<u8> {
 
 fn greet(channel: Channel<'_>) -> Result<Identity, HandshakeError> {
     let ours = Identity { run_id: 5, ..identity(CLUSTER, 2) };
-    let (history, deadline) = (History::default(), Instant::now() + TIMEOUT);
+    let history = History::default();
+    let deadline = Instant::now() + TIMEOUT;
     handshake::initiate(channel, &ours, ServerId(1), &history, deadline)
 }
 
@@ -42,7 +43,9 @@ fn greet(channel: Channel<'_>) -> Result<Identity, HandshakeError> {
 #[test]
 fn no_bytes_inside_tls_speak_for_another_server() {
     let pki = Pki::new();
-    let (first, third, hello) = (pki.server(CLUSTER, 1), pki.server(CLUSTER, 3), hello());
+    let first = pki.server(CLUSTER, 1);
+    let third = pki.server(CLUSTER, 3);
+    let hello = hello();
     let id_at = hello.windows(4).position(|it| it == CLUSTER.as_bytes()).expect("the id") + 4;
     let mut accepted_count = 0;
     for mut rng in seeds(150) {
@@ -88,7 +91,8 @@ fn relay(mut from: &TcpStream, mut to: &TcpStream, mut damaged: Option<(usize, R
 #[test]
 fn damaged_tls_records_fail_cleanly_on_both_sides() {
     let pki = Pki::new();
-    let (first, second) = (pki.server(CLUSTER, 1), pki.server(CLUSTER, 2));
+    let first = pki.server(CLUSTER, 1);
+    let second = pki.server(CLUSTER, 2);
     let mut refused_count = 0;
     for mut rng in seeds(150) {
         let damaged = Some((rng.usize(..2), rng.fork()));
@@ -121,7 +125,8 @@ fn damaged_tls_records_fail_cleanly_on_both_sides() {
 
 #[test]
 fn nothing_but_tls_reaches_the_handshake_of_a_port_that_requires_it() {
-    let (first, hello) = (Pki::new().server(CLUSTER, 1), hello());
+    let first = Pki::new().server(CLUSTER, 1);
+    let hello = hello();
     for mut rng in seeds(200) {
         let mut bytes =
             if rng.bool() { hello.clone() } else { b"\x16\x03\x01\0\x40\x01".repeat(20) };

@@ -19,7 +19,8 @@ fn a_certificate_and_its_key_may_share_a_file() {
 fn an_unusable_file_is_refused_with_its_cause() {
     let site = Site::new();
     let issued = site.issue("c", 1, days(1));
-    let (ca, Issued { certificate, key }) = (&site.authority.own().certificate, &issued);
+    let ca = &site.authority.own().certificate;
+    let Issued { certificate, key } = &issued;
     let ca_der = pem::certificates(&site.path("ca")).expect("it is PEM");
     let appended_utf16 = ca.encode_utf16().flat_map(u16::to_le_bytes);
     let commented: String = ca.lines().map(|line| format!("# {line}\n")).collect();
@@ -50,7 +51,8 @@ fn changed_files_are_loaded_when_they_have_stopped_changing_and_belong_together(
     let mut watch = RenewalWatch::new(Arc::clone(&credentials));
     let mut polls = || [(); 3].map(|()| watch.poll().map(|result| result.is_ok()));
     assert_eq!(polls(), [None; 3]);
-    let (old, new) = (credentials.certificate(), site.issue("c", 1, days(9)));
+    let old = credentials.certificate();
+    let new = site.issue("c", 1, days(9));
     for part in [&new.certificate[..200], &new.certificate] {
         site.write("cert", part);
         assert_eq!(polls(), [None, Some(false), None]);
@@ -79,7 +81,8 @@ fn a_swap_of_the_directory_behind_links_is_noticed_and_a_failed_load_is_retried(
         symlink(format!("..data/{name}"), site.path(name)).expect("the directory is writable");
     }
     let credentials = Arc::new(site.load(1).expect("the files belong together"));
-    let (old, mut watch) = (credentials.certificate(), RenewalWatch::new(credentials.clone()));
+    let old = credentials.certificate();
+    let mut watch = RenewalWatch::new(credentials.clone());
 
     let valid_from = SystemTime::now() + Duration::from_secs(2);
     publish("..2", site.issue("c", 1, valid_from..days(9).end));

@@ -61,14 +61,18 @@ impl Server {
             snapshots: SnapshotOptions::NEVER,
             ..Options::default()
         };
-        let (id, members) =
-            (parse(&event["id"]), Membership::new(parse::<Vec<ServerId>>(&event["servers"])));
+        let id = parse(&event["id"]);
+        let members = Membership::new(parse::<Vec<ServerId>>(&event["servers"]));
         let peers = Vec::from_iter(members.peers_of(id));
         let mut raft = Raft::new(id, members, options, recovered, parse(&event["random"]));
         for &peer in &peers {
             raft.connected(peer, ConnectionId(0));
         }
-        let (write, keys, sets, gets, replies) = Default::default();
+        let write = Default::default();
+        let keys = Default::default();
+        let sets = Default::default();
+        let gets = Default::default();
+        let replies = Default::default();
         Server { raft, peers, write, keys, sets, gets, replies }
     }
 
@@ -113,7 +117,9 @@ impl Server {
     }
 
     fn answer(&mut self, seq: &Value) -> Value {
-        let (mut applied, mut records, mut sent) = (Vec::new(), Vec::new(), Vec::new());
+        let mut applied = Vec::new();
+        let mut records = Vec::new();
+        let mut sent = Vec::new();
         while self.raft.has_applies() {
             let tasks = self.raft.take_applies(BATCH_BYTES_MAX);
             applied.extend(tasks.into_iter().filter_map(|it| self.apply(it)));

@@ -134,7 +134,8 @@ fn a_blocked_client_is_not_evicted_while_it_waits_for_the_log() {
     server.set("lock", 1);
     let [(mut leaving, id), (mut idle, _)] = [2 * MIB, MIB].map(|bytes| {
         let mut client = open(&server.cluster);
-        let (id, lease) = (client.integer("CLIENT ID"), client.integer("LEASE GRANT 600000"));
+        let id = client.integer("CLIENT ID");
+        let lease = client.integer("LEASE GRANT 600000");
         client.send(&resp(&format!("LOCK lock {} LEASE {lease} WAIT 0", "v".repeat(bytes))));
         (client, id)
     });

@@ -97,7 +97,9 @@ impl<'scope> Bystanders<'scope> {
         id: usize,
         revokes_leases: &'scope AtomicBool,
     ) -> Bystanders<'scope> {
-        let (is_stopped, steps, peaks) = Default::default();
+        let is_stopped = Default::default();
+        let steps = Default::default();
+        let peaks = Default::default();
         let shared = Arc::new(Shared { servers, id, revokes_leases, is_stopped, steps, peaks });
         let sampler = Arc::clone(&shared);
         let mut threads = vec![scope.spawn(move || {
@@ -115,7 +117,8 @@ impl<'scope> Bystanders<'scope> {
 
     /// Waits until every bystander has succeeded once more, and calls `meanwhile` until then.
     pub fn wait_for_progress(&self, mut meanwhile: impl FnMut()) {
-        let (before, id) = (self.steps(), self.shared.id);
+        let before = self.steps();
+        let id = self.shared.id;
         self.shared.servers.wait_for(&format!("all bystanders of server {id} succeed"), || {
             let has_failed = self.threads.iter().any(ScopedJoinHandle::is_finished);
             assert!(!has_failed, "a bystander of server {id} has failed; see above");
@@ -126,7 +129,8 @@ impl<'scope> Bystanders<'scope> {
 
     pub fn stop(mut self) {
         self.shared.is_stopped.store(true, SeqCst);
-        let (id, steps) = (self.shared.id, self.steps());
+        let id = self.shared.id;
+        let steps = self.steps();
         for thread in self.threads.drain(..) {
             assert!(thread.join().is_ok(), "a bystander of server {id} has failed; see above");
         }
@@ -152,7 +156,8 @@ impl Shared<'_> {
         let id = self.id;
         self.wait_until_caught_up();
         while !self.is_stopped.load(SeqCst) {
-            let (mut since, snapshots) = (Instant::now(), self.servers.installed_snapshots(id));
+            let mut since = Instant::now();
+            let snapshots = self.servers.installed_snapshots(id);
             let Err(failure) = self.run_session(role, &mut since) else { return };
             thread::sleep(MARGIN);
             let peak_bytes = self.peak_bytes_since(since - MARGIN);
@@ -167,7 +172,8 @@ impl Shared<'_> {
     /// Keeps `since` at the start of the last successful step, which is before any failure's cause.
     fn run_session(&self, role: Role, since: &mut Instant) -> Result<(), Failure> {
         let address = self.servers.cluster.address(self.id);
-        let (client, name) = (connect(&address, Protocol::Resp)?, format!("{role:?}:{}", self.id));
+        let client = connect(&address, Protocol::Resp)?;
+        let name = format!("{role:?}:{}", self.id);
         let mut session = Session { address, name, client, listener: None, lease: None };
         while !self.is_stopped.load(SeqCst) {
             let start = Instant::now();
@@ -215,7 +221,8 @@ impl Shared<'_> {
 
     /// Reads and resets the kernel's high-water mark, so that a delayed sample misses no peak.
     fn sample_memory(&self) {
-        let (cluster, mut peaks) = (&self.servers.cluster, self.peaks.lock());
+        let cluster = &self.servers.cluster;
+        let mut peaks = self.peaks.lock();
         let peak_bytes = cluster.peak_memory_kib(self.id) << 10;
         let path = format!("/proc/{}/clear_refs", cluster.pid(self.id).as_raw_nonzero());
         let is_reset = fs::write(path, "5").is_ok();
@@ -241,7 +248,8 @@ struct Session {
 
 impl Session {
     fn step(&mut self, role: Role) -> Result<(), Failure> {
-        let (client, name) = (&mut self.client, &self.name);
+        let client = &mut self.client;
+        let name = &self.name;
         match role {
             Role::Reader => call(client, "GET Writer:1").map(drop),
             Role::Writer => add(client, &format!("SET {name} value")).map(drop),
@@ -272,7 +280,8 @@ impl Session {
         listen: &str,
         send: &str,
     ) -> Result<(), Failure> {
-        let (name, token) = (&self.name, format!("{:016x}", fastrand::u64(..)));
+        let name = &self.name;
+        let token = format!("{:016x}", fastrand::u64(..));
         let listener = match &mut self.listener {
             Some(listener) => listener,
             none => {

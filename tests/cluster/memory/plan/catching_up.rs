@@ -7,7 +7,8 @@ use super::servers::Servers;
 
 /// Overwrites the same keys each time, and returns their number.
 fn write(servers: &Servers, mib: usize) -> usize {
-    let (keys, leader) = (Vec::from_iter(0..mib * MIB / FILLER_BYTES), servers.leader());
+    let keys = Vec::from_iter(0..mib * MIB / FILLER_BYTES);
+    let leader = servers.leader();
     for part in keys.chunks(10) {
         let requests = part.iter().copied().map(set_filler).collect();
         assert_eq!(servers.pipeline(leader, requests), Outcome::Done);
@@ -20,7 +21,8 @@ fn write(servers: &Servers, mib: usize) -> usize {
 fn a_snapshot_replaces_a_state_beside_which_it_does_not_fit() {
     let limits = "store_bytes = '72MiB'\nentry_memory_bytes = '16MiB'";
     let servers = Servers::start(3, 128, &[("limits", limits)]);
-    let (follower, keys) = (servers.leader() % 3 + 1, write(&servers, 62));
+    let follower = servers.leader() % 3 + 1;
+    let keys = write(&servers, 62);
     servers.call(follower, "ACL SETUSER reader on nopass +get ~*");
     let replacements = || servers.cluster.log_text(follower).matches("freeing the old").count();
     for is_killed_meanwhile in [false, true] {
@@ -48,7 +50,8 @@ fn a_snapshot_replaces_a_state_beside_which_it_does_not_fit() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_follower_fetches_what_it_missed_unless_the_snapshot_is_smaller() {
     let servers = Servers::start(3, 512, &[]);
-    let (follower, keys) = (servers.leader() % 3 + 1, write(&servers, 50));
+    let follower = servers.leader() % 3 + 1;
+    let keys = write(&servers, 50);
     let transfers = || servers.cluster.log_text(follower).matches("receiving snapshot").count();
     for (rounds, needs_snapshot) in [(1, false), (2, true)] {
         servers.call(follower, "DBSIZE");

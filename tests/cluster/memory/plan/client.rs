@@ -175,7 +175,8 @@ impl Client {
     }
 
     fn read_string(&mut self, len: usize, keep: Keep) -> io::Result<Reply> {
-        let (mut bytes, mut string) = (Vec::new(), (&mut self.0.stream).take(len as u64));
+        let mut bytes = Vec::new();
+        let mut string = (&mut self.0.stream).take(len as u64);
         match keep {
             Keep::Everything => io::copy(&mut string, &mut bytes)?,
             Keep::Errors => io::copy(&mut string, &mut io::sink())?,

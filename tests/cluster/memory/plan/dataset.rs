@@ -84,7 +84,8 @@ impl<'a> Dataset<'a> {
 
     /// Deletes what a round has created, and rebuilds the values that are `changed` or missing.
     pub fn repair(&mut self, changed: &[&str]) {
-        let (servers, leader) = (self.servers, self.servers.leader());
+        let servers = self.servers;
+        let leader = self.servers.leader();
         self.write(&[
             self.deletion_of_new_keys(leader),
             request_with("SCRIPT LOAD", [SCRIPT.into()]),
@@ -108,7 +109,8 @@ impl<'a> Dataset<'a> {
 
     /// Adds filler until the store is nearly full.
     pub fn fill(&mut self) {
-        let (servers, leader) = (self.servers, self.servers.leader());
+        let servers = self.servers;
+        let leader = self.servers.leader();
         let wanted_bytes = servers.info(leader, "maxmemory") / 100 * FULL_PERCENT;
         servers.wait_for("the store is nearly full", || {
             let free_bytes =

@@ -91,7 +91,8 @@ impl Readers {
 
     #[track_caller]
     fn assert_most_are_unanswered(&self) {
-        let (answered, total) = (self.answered.load(SeqCst), self.total);
+        let answered = self.answered.load(SeqCst);
+        let total = self.total;
         assert!(2 * answered < total, "{answered} of {total} slow reads were answered first");
     }
 }
@@ -173,7 +174,8 @@ fn a_short_read_overtakes_slow_reads() {
 #[test]
 #[ignore = "slow: fills and fragments a heap"]
 fn scripts_and_renewals_overtake_long_reads_on_a_fragmented_heap() {
-    let (servers, mut random) = (start(128), Rng::with_seed(1));
+    let servers = start(128);
+    let mut random = Rng::with_seed(1);
     set_long_keys(&servers, LONG_KEYS / 4);
     let mut client = connect(&servers, Protocol::Resp);
     let lease = client.integer("LEASE GRANT 86400000");
@@ -249,8 +251,8 @@ fn a_slow_read_stops_when_its_client_has_gone() {
 fn a_sort_that_fits_is_served_beside_small_scripts() {
     let servers = start(256);
     send(&servers, collection("list", "numbers", 1_000_000, 0));
-    let (mut sorter, mut other) =
-        (connect(&servers, Protocol::Resp), connect(&servers, Protocol::Resp));
+    let mut sorter = connect(&servers, Protocol::Resp);
+    let mut other = connect(&servers, Protocol::Resp);
     thread::scope(|scope| {
         let sort = scope.spawn(|| sorter.request("SORT_RO numbers DESC LIMIT 0 1"));
         while !sort.is_finished() {

@@ -17,7 +17,8 @@ fn assert_survives_drift(set: &str, delete: &str, get: &str) {
             assert_eq!(servers.pipeline(1, batch.to_vec()), Outcome::Done);
         }
     };
-    let (mut value_bytes, mut kept_bytes) = (1000, 0);
+    let mut value_bytes = 1000;
+    let mut kept_bytes = 0;
     for round in 0..10 {
         let count = (DATA_BYTES - kept_bytes) / (value_bytes + 100);
         let write =
@@ -126,8 +127,10 @@ __attribute__((constructor)) static void start(void) {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_follower_that_is_out_of_memory_stops_growth_through_the_other_servers() {
     let servers = Servers::start(3, 128, &[]);
-    let (full, directory) = (servers.cluster.follower(), servers.cluster.path());
-    let (library, trigger) = (build_library(directory, LEAK), directory.join("leak"));
+    let full = servers.cluster.follower();
+    let directory = servers.cluster.path();
+    let library = build_library(directory, LEAK);
+    let trigger = directory.join("leak");
     servers.kill(full);
     servers.serve_after(full, &format!("export LD_PRELOAD={library:?} LEAK={trigger:?}"));
     servers.cluster.wait_until_settled();

@@ -68,8 +68,8 @@ fn parallel_dumps_are_answered_or_refused() {
     send(servers, 1, (0..KEYS).map(|key| request(&format!("SETBIT day:{key} 100000000 1"))));
     let outcomes: Vec<Outcome> = thread::scope(|scope| {
         let dump = |at: usize| {
-            let (mut client, dump) =
-                (servers.connect(1), request(&format!("DUMP day:{}", at % KEYS)));
+            let mut client = servers.connect(1);
+            let dump = request(&format!("DUMP day:{}", at % KEYS));
             scope.spawn(move || client.pipeline([dump].into_iter(), 1))
         };
         let clients = Vec::from_iter((0..CONNECTIONS).map(dump)).into_iter();
@@ -214,7 +214,8 @@ fn unread_replies_fit_beside_a_fragmented_heap() {
 #[ignore = "slow: keeps three servers busy"]
 fn a_follower_finishes_its_entries_before_it_loads_a_snapshot() {
     let servers = Servers::start(3, 128, &[]);
-    let (leader, follower) = (servers.leader(), servers.leader() % 3 + 1);
+    let leader = servers.leader();
+    let follower = servers.leader() % 3 + 1;
     let fill = || (0..380).for_each(|key| drop(servers.pipeline(leader, vec![set_filler(key)])));
     fill();
     servers.call(follower, "DBSIZE");

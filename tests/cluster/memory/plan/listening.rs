@@ -29,7 +29,8 @@ fn paused_readers_leave_little_in_the_kernel_and_lose_nothing() {
     let address = servers.cluster.address(1);
     let mut subscribers = Vec::from_iter((0..50).map(|_| Connection::open(&address)));
     subscribers.iter_mut().for_each(|it| drop(it.request("SUBSCRIBE news")));
-    let (mut reader, message) = (Connection::open(&address), "x".repeat(MIB / 16));
+    let mut reader = Connection::open(&address);
+    let message = "x".repeat(MIB / 16);
     servers.call(1, &format!("SET k {}", "v".repeat(MIB)));
     reader.send("GET k\n");
     let paused_at = Instant::now();
@@ -53,7 +54,8 @@ fn a_subscribed_feed_copies_a_large_value_once() {
     filler.for_each(|it| assert_eq!(servers.pipeline(1, vec![it]), Outcome::Done));
     let mut watcher = servers.connect(1);
     watcher.call(&request("SUBSCRIBE __feed__::model")).expect("a confirmation");
-    let (_reading, sent_bytes) = (watcher.drain(), || servers.info(1, "total_net_output_bytes"));
+    let _reading = watcher.drain();
+    let sent_bytes = || servers.info(1, "total_net_output_bytes");
     let write = || servers.pipeline(1, vec![request_with("SET model", [vec![1; 15_000_000]])]);
     servers.wait_for("the value is stored", || (write() == Outcome::Done).then_some(()));
     servers.wait_for("the value is sent", || (sent_bytes() > 20_000_000).then_some(()));

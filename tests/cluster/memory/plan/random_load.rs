@@ -55,7 +55,8 @@ fn run(seed: u64, cap_mib: usize, duration: Duration) {
     let mut random = Rng::with_seed(seed);
     let listeners: Vec<Listener> = Listener::ALL.into_iter().filter(|_| random.bool()).collect();
     let setting = if random.bool() { "true" } else { "'on_failure'" };
-    let (redelivery, pauses) = (format!("redeliver_pops = {setting}"), random.bool());
+    let redelivery = format!("redeliver_pops = {setting}");
+    let pauses = random.bool();
     println!("RAFT_TEST_SEED={seed} RAFT_TEST_CAP_MIB={cap_mib}: {redelivery}, {listeners:?}");
     let start = Instant::now();
     let step = |what: &str| println!("{:.1?}: {what}", start.elapsed());
@@ -177,7 +178,8 @@ impl<'a> Load<'a> {
     }
 
     fn run_round(&mut self, duration: Duration) {
-        let (servers, mut random) = (self.servers, self.random.fork());
+        let servers = self.servers;
+        let mut random = self.random.fork();
         let queue = &mut self.queues[self.rounds % 2];
         queue.rotate_left(1);
         let command = queue[0];
@@ -254,8 +256,10 @@ impl<'a> Load<'a> {
 fn most_draws_are_valid_and_every_command_has_one() {
     let servers = Servers::start(1, 256, &[]);
     let mut dataset = Dataset::create(&servers, 4 * MIB);
-    let (commands, mut random) = (table::read(&servers), Rng::with_seed(1));
-    let (mut valid_at_once, mut never_valid) = (0, Vec::new());
+    let commands = table::read(&servers);
+    let mut random = Rng::with_seed(1);
+    let mut valid_at_once = 0;
+    let mut never_valid = Vec::new();
     for command in &commands {
         let mut error = String::new();
         let valid = (0..DRAWS_MAX).find_map(|failures| {

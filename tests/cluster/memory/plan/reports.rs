@@ -54,7 +54,8 @@ fn info_and_the_metrics_show_pools_that_add_up_to_less_than_the_memory() {
         let servers = Servers::start(1, cap_mib, &[]);
         assert_eq!(servers.pipeline(1, (0..10).map(set_filler).collect()), Outcome::Done);
         assert_eq!(servers.info(1, "memory_limit"), cap_mib * MIB);
-        let (pools, metrics) = (pools(&servers), servers.cluster.metrics(1));
+        let pools = pools(&servers);
+        let metrics = servers.cluster.metrics(1);
         for name in POOLS.split_whitespace() {
             assert!(pools.get(name).is_some_and(|it| it.limit_bytes > 0), "{name}: {pools:#?}");
         }
@@ -115,7 +116,8 @@ fn a_server_whose_snapshot_cannot_fit_says_so_and_changes_nothing() {
     });
     servers.kill(1);
 
-    let (files, old_log_bytes) = (checksums(&cluster.data(1)), cluster.log_text(1).len());
+    let files = checksums(&cluster.data(1));
+    let old_log_bytes = cluster.log_text(1).len();
     cluster.serve_after(1, &small_cap.shell_command());
     let status = cluster.wait_exit(1, TIMEOUT);
     assert!(status.code().is_some_and(|code| code != 0), "the server has ended with {status}");

@@ -70,7 +70,8 @@ impl Round {
             let mut copied = None;
             if let Some(&Word::Key(key)) = words.get(1).filter(|_| command.writes && random.bool())
             {
-                (copied, words[1]) = (Some(key), Word::fixed(&format!("{NEW}copy")));
+                copied = Some(key);
+                words[1] = Word::fixed(&format!("{NEW}copy"));
             }
             let round = Round {
                 words,
@@ -100,12 +101,15 @@ impl Round {
         let duration = if self.mode == Mode::Unread { duration / 4 } else { duration };
         // Reads run in parallel, so it matters that all connections send one at once.
         let mut batch = if self.writes { 8 } else { connections.max(8) };
-        let (start, mut outcomes, mut first) = (Instant::now(), Vec::new(), 1);
+        let start = Instant::now();
+        let mut outcomes = Vec::new();
+        let mut first = 1;
         loop {
             let count = connections.min(batch);
             thread::scope(|scope| {
                 let client = |at: usize| {
-                    let (id, numbers) = (server(at), (first + at..first + batch).step_by(count));
+                    let id = server(at);
+                    let numbers = (first + at..first + batch).step_by(count);
                     (id, scope.spawn(move || self.send(servers, id, numbers.collect())))
                 };
                 for (id, client) in Vec::from_iter((0..count).map(client)) {

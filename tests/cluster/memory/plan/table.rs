@@ -44,9 +44,11 @@ impl Command {
 
 /// Every command that a load can repeat.
 pub fn read(servers: &Servers) -> Vec<Command> {
-    let (rows, docs) = (servers.call(1, "COMMAND"), servers.call(1, "COMMAND DOCS"));
+    let rows = servers.call(1, "COMMAND");
+    let docs = servers.call(1, "COMMAND DOCS");
     let command = |row: &Reply| {
-        let (row, name) = (row.items(), row.items()[0].text());
+        let row = row.items();
+        let name = row[0].text();
         Command {
             writes: texts(&row[2]).iter().any(|flag| flag == "write"),
             categories: texts(&row[6]),

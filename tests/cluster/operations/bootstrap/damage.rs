@@ -37,7 +37,8 @@ fn offset_of(file: &Path, text: &str) -> u64 {
 
 /// Flips a bit in place, so that a second call repairs the file.
 fn flip(file: &Path, offset: u64) {
-    let (file, mut byte) = (fs::File::options().read(true).write(true).open(file), [0]);
+    let file = fs::File::options().read(true).write(true).open(file);
+    let mut byte = [0];
     let file = file.expect("a writable file");
     file.read_exact_at(&mut byte, offset).expect("the file is that long");
     file.write_all_at(&[byte[0] ^ 1], offset).expect("a writable file");
@@ -45,7 +46,8 @@ fn flip(file: &Path, offset: u64) {
 
 /// Also returns the keys. The first of them is not in the journal's last batch.
 fn cluster_with_keys() -> (Cluster, Vec<String>) {
-    let (cluster, mut keys) = (Cluster::start(3), Vec::new());
+    let cluster = Cluster::start(3);
+    let mut keys = Vec::new();
     (0..3).for_each(|_| write_and_check(&cluster, 3, &mut keys));
     (cluster, keys)
 }
@@ -90,7 +92,8 @@ fn a_server_with_a_flipped_bit_keeps_its_files_and_rejoins_only_once() {
 
     // The files of n3 must not evict n1003, although that is down.
     cluster.kill(3);
-    let (data, successor) = (cluster.data(3), cluster.path().join("successor"));
+    let data = cluster.data(3);
+    let successor = cluster.path().join("successor");
     fs::rename(&data, &successor).expect("a writable directory");
     copy_dir(&successor.join(".damaged-1"), &data);
     let before = files(&data);

@@ -8,7 +8,8 @@ use crate::support::{Cluster, run};
 #[test]
 #[ignore = "slow: waits for the former server to be silent"]
 fn a_joiner_waits_for_the_operator_and_then_listens_where_the_cluster_expects_it() {
-    let (cluster, mut keys) = (Cluster::prepare(4), Vec::new());
+    let cluster = Cluster::prepare(4);
+    let mut keys = Vec::new();
     cluster.list_servers(1..=3);
     for place in 1..=3 {
         cluster.init(place);

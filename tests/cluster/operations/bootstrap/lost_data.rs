@@ -18,7 +18,8 @@ fn restore() -> String {
 
 /// Two servers that have been restarted with empty directories, and the keys that they had.
 fn lose_all_data(setting: &str) -> (Cluster, Vec<String>) {
-    let (cluster, mut keys) = (Cluster::prepare(2), Vec::new());
+    let cluster = Cluster::prepare(2);
+    let mut keys = Vec::new();
     cluster.set("backup", &format!("directory = \"backups\"\narchive_interval_ms = 50\n{setting}"));
     (1..=2).for_each(|place| bootstrap(&cluster, place));
     // No later history reaches the last of these, so its index selects this history.

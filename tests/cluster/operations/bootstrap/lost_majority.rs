@@ -14,7 +14,8 @@ fn a_wiped_majority_stops_founds_nothing_and_says_what_to_do() {
 #[test]
 #[ignore = "slow: waits for the verdict, and then for two admissions"]
 fn the_advice_after_a_lost_majority_brings_the_data_back() {
-    let (cluster, mut keys) = (Cluster::start(3), Vec::new());
+    let cluster = Cluster::start(3);
+    let mut keys = Vec::new();
     write_and_check(&cluster, 3, &mut keys);
     lose_majority(&cluster);
     cluster.kill(1);

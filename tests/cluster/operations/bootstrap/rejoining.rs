@@ -9,7 +9,8 @@ use crate::support::{Cluster, wait_for};
 #[test]
 #[ignore = "slow: each replacement waits for the former server to be silent"]
 fn a_place_is_wiped_twice_and_then_two_of_five_at_once() {
-    let (cluster, mut keys) = (Cluster::start(5), Vec::new());
+    let cluster = Cluster::start(5);
+    let mut keys = Vec::new();
     let mut servers = [1, 2, 3, 4, 5];
     let follower = cluster.follower();
     for places in [&[follower][..], &[follower], &[follower % 5 + 1, (follower + 1) % 5 + 1]] {
@@ -27,7 +28,8 @@ fn a_place_is_wiped_twice_and_then_two_of_five_at_once() {
 #[test]
 #[ignore = "slow: waits for the former server to be silent"]
 fn a_frozen_server_does_not_hold_up_a_replacement() {
-    let (cluster, mut keys) = (Cluster::start(5), Vec::new());
+    let cluster = Cluster::start(5);
+    let mut keys = Vec::new();
     write_and_check(&cluster, 5, &mut keys);
     wait_for("cluster version 10", TIMEOUT, || {
         cluster.client(1).retry("STATUS").contains("cluster_version: 10").then_some(())
@@ -65,7 +67,8 @@ fn a_duplicate_of_a_running_server_displaces_nobody() {
 #[test]
 #[ignore = "slow: waits before founding"]
 fn a_longer_file_on_the_new_hosts_grows_a_cluster_from_one_server_to_three() {
-    let (cluster, mut keys) = (Cluster::prepare(3), Vec::new());
+    let cluster = Cluster::prepare(3);
+    let mut keys = Vec::new();
     let longer = cluster.list_servers(1..=1);
     bootstrap(&cluster, 1);
     write_and_check(&cluster, 1, &mut keys);

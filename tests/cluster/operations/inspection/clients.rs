@@ -81,7 +81,8 @@ fn each_state_is_shown_and_can_be_ended(cluster: &Cluster, admin: &mut Connectio
             "flags" if shown[field] == "b" => assert_eq!(number(admin, "blocked_clients"), 1),
             _ => {}
         }
-        let (kill, list) = (format!("CLIENT KILL ID {id}"), format!("CLIENT LIST ID {id}"));
+        let kill = format!("CLIENT KILL ID {id}");
+        let list = format!("CLIENT LIST ID {id}");
         expect(admin, &[(&kill, ":1"), (&list, "*0"), (&kill, ":0")]);
         assert_closed(&mut victim);
     }

@@ -29,9 +29,11 @@ fn a_monitor_sees_requests_but_no_passwords() {
     let cluster = Cluster::start(1);
     for driver in [Driver::Blocking, Driver::Polling] {
         let _idle = driver.select(&cluster);
-        let (client, monitor) = (&mut open(&cluster), &mut monitor(open(&cluster)));
+        let client = &mut open(&cluster);
+        let monitor = &mut monitor(open(&cluster));
         let address = client.socket().local_addr().expect("an address");
-        let (long, many) = ("x".repeat(65536 - 4), " k".repeat(1023));
+        let long = "x".repeat(65536 - 4);
+        let many = " k".repeat(1023);
         for (request, shown) in [
             ("SELECT 2", r#""SELECT" "2""#),
             (r#"set k "a'\r\n\"\\\x07\xff""#, r#""set" "k" "a'\r\n\"\\\a\xff""#),

@@ -63,7 +63,8 @@ fn any_server_lists_unblocks_and_kills_a_client() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_list_leaves_out_a_server_that_is_frozen_or_dead() {
     let cluster = Cluster::start_with_stable_leader(3);
-    let (leader, asked) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let asked = cluster.follower();
     let failing = 6 - leader - asked;
     let mut workers = [asked, leader, failing].map(|server| named(&cluster, server, "worker"));
     let admin = &mut workers[0].0;

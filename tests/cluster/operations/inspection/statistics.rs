@@ -92,7 +92,8 @@ fn used_memory_follows_the_store_and_not_the_process() {
     for offset in (1..=10).map(|it| it * 100_000 - 1) {
         assert!(client.integer(&format!("SETRANGE big {offset} x")) > 0);
     }
-    let (used, stored) = (client.info("used_memory"), client.info("used_memory_dataset"));
+    let used = client.info("used_memory");
+    let stored = client.info("used_memory_dataset");
     assert!((stored..stored + 500_000).contains(&used), "{used} bytes for {stored}");
     let ratio = info(client, "mem_fragmentation_ratio").and_then(|it| it.parse::<f64>().ok());
     assert!(ratio > Some(2.0) || !cfg!(target_os = "linux"), "{ratio:?}");

@@ -46,7 +46,9 @@ fn every_server_enforces_a_change_to_the_users() {
 
 fn restriction_and_deletion_reach_open_connections(cluster: &Cluster) {
     let connect = |id| cluster.connect_as(id, "alice", "x");
-    let (mut idle, mut kept, mut ended) = ([1, 2, 3].map(connect), connect(2), connect(3));
+    let mut idle = [1, 2, 3].map(connect);
+    let mut kept = connect(2);
+    let mut ended = connect(3);
     kept.integer("FEED a");
     ended.integer("FEED b");
     assert_eq!(idle[0].call("ACL SETUSER alice resetkeys ~a*"), "+OK");
@@ -68,7 +70,8 @@ fn a_partitioned_server_executes_nothing_for_a_deleted_user(cluster: &Cluster) {
     for user in ["deleted", "locked"] {
         assert_eq!(retry(cluster, 1, &format!("ACL SETUSER {user} on nopass ~* +@all")), "+OK");
     }
-    let (leader, cut_off) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let cut_off = cluster.follower();
     let mut deleted = cluster.connect_as(cut_off, "deleted", "x");
     retry(cluster, leader, &format!("FAULT PARTITION {cut_off}"));
     assert!(retry(cluster, leader, "ACL DELUSER deleted").starts_with(':'));
@@ -119,7 +122,8 @@ fn users_survive_a_snapshot_transfer_and_a_restore() {
     cluster.replace_section("tls", None);
     cluster.set("storage", "segment_bytes = 4096\nlog_tail_bytes = 0");
     cluster.start_all();
-    let (leader, behind) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let behind = cluster.follower();
     assert_eq!(retry(&cluster, leader, "ACL SETUSER old on nopass ~* +@all"), "+OK");
     cluster.kill(behind);
     assert_eq!(retry(&cluster, leader, "ACL SETUSER new on nopass ~a* +get +acl|users"), "+OK");

@@ -27,7 +27,9 @@ fn trusting(cluster: &Cluster, authority: &Authority) -> Access {
 #[test]
 fn a_refused_certificate_is_logged_with_the_reason() {
     let cluster = start("client_certificates = true");
-    let (ours, foreign, app) = (cluster.authority(), Authority::new(), Subject::client("app"));
+    let ours = cluster.authority();
+    let foreign = Authority::new();
+    let app = Subject::client("app");
     let with = |identity| cluster.access(1).with_identity(identity);
     let only_for_servers = Subject { client_auth: false, server_auth: true, ..app.clone() };
     for (access, reason) in [
@@ -57,7 +59,8 @@ fn the_warning_before_expiry_names_the_command_that_renews() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn a_reload_rotates_the_ca_for_new_connections_and_keeps_the_open_ones() {
     let cluster = start("client_certificates = true");
-    let (old, new) = (cluster.authority(), Authority::new());
+    let old = cluster.authority();
+    let new = Authority::new();
     let client = |trusted, issuer: &Authority| {
         trusting(&cluster, trusted).with_identity(Some(issuer.issue(&Subject::client("app"))))
     };
@@ -88,7 +91,8 @@ fn a_reload_rotates_the_ca_for_new_connections_and_keeps_the_open_ones() {
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn new_files_are_noticed_without_a_signal_once_they_belong_together() {
     let cluster = start("");
-    let (old, new) = (cluster.authority(), Authority::new());
+    let old = cluster.authority();
+    let new = Authority::new();
     let is_from = |issuer| call(&cluster, &trusting(&cluster, issuer), "PING").is_ok();
     let renewed = new.issue(&cluster.subject(1));
     cluster.trust(&[old, &new]);

@@ -77,7 +77,8 @@ fn check_input_that_waits_inside_tls(cluster: &Cluster) {
     let mut client = open(cluster);
     for records in [2, 5] {
         let value = "x".repeat(records * RECORD_BYTES - 2000);
-        let (first, rest) = (seal(&client, "PING\n"), seal(&client, &set("k", &value)));
+        let first = seal(&client, "PING\n");
+        let rest = seal(&client, &set("k", &value));
         let (start, end) = rest.split_at(RECORD_BYTES);
         send_raw(&client, &[&first, start].concat());
         assert_eq!(client.line(), "+PONG");
@@ -186,7 +187,8 @@ fn a_tls_client_that_stalls_is_disconnected() {
         let mut operator = open(&cluster);
         operator.send(&set("big", &"x".repeat(500_000)));
         assert_eq!(operator.line(), "+OK");
-        let (mut never_reads, mut trickles) = (open(&cluster), open(&cluster));
+        let mut never_reads = open(&cluster);
+        let mut trickles = open(&cluster);
         never_reads.send(&"GET big\n".repeat(60));
         // Bytes of a record that never ends do not extend the request's deadline.
         trickles.send("GET ");

@@ -52,7 +52,8 @@ fn requests_right_behind_the_handshake_are_all_answered() {
     let cluster = start("");
     for driver in [Driver::Blocking, Driver::Polling] {
         let _idle = driver.select(&cluster);
-        let (mut socket, mut tls) = (connect(&cluster), new_client(&config(&cluster)));
+        let mut socket = connect(&cluster);
+        let mut tls = new_client(&config(&cluster));
         socket.write_all(&take_output(&mut tls)).expect("an open socket");
         while tls.is_handshaking() {
             assert!(tls.read_tls(&mut socket).expect("the server's messages") > 0);
@@ -73,7 +74,9 @@ fn requests_right_behind_the_handshake_are_all_answered() {
 #[test]
 fn a_handshake_has_one_deadline_however_its_bytes_are_spaced() {
     let cluster = start("handshake_ms = 400");
-    let (started, silent, mut trickles) = (Instant::now(), connect(&cluster), connect(&cluster));
+    let started = Instant::now();
+    let silent = connect(&cluster);
+    let mut trickles = connect(&cluster);
     // The header of a long record, and then a byte every 50 ms at most.
     trickles.write_all(&[0x16, 3, 1, 0x30, 0]).expect("an open socket");
     wait_for("the server closes", REPLY_TIMEOUT, || trickles.write(&[1]).err());
@@ -118,7 +121,8 @@ fn silent_connections_at_the_limit_neither_delay_nor_displace_a_healthy_client()
     cluster.init(1);
     cluster.serve_after(1, "ulimit -n 100");
     cluster.leader();
-    let (mut slow, mut tls) = (connect(&cluster), new_client(&config(&cluster)));
+    let mut slow = connect(&cluster);
+    let mut tls = new_client(&config(&cluster));
     slow.write_all(&take_output(&mut tls)).expect("an open socket");
     receive(&mut tls, &mut slow, "the server's answer");
 
@@ -128,7 +132,8 @@ fn silent_connections_at_the_limit_neither_delay_nor_displace_a_healthy_client()
     // With the full grace period for each, it would take about 10 s.
     assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
 
-    let (mut stream, mut reply) = (rustls::Stream::new(&mut tls, &mut slow), [0; 6]);
+    let mut stream = rustls::Stream::new(&mut tls, &mut slow);
+    let mut reply = [0; 6];
     stream.write_all(b"PING\n").and_then(|()| stream.read_exact(&mut reply)).expect("a reply");
     assert_eq!(&reply, b"+PONG\n");
 }
@@ -181,7 +186,8 @@ fn plain_text_and_tls_on_the_wrong_port_are_explained() {
     let cluster = start(NO_DEADLINE);
     drop(connect(&cluster)); // a health check
     for _ in 0..5 {
-        let (mut plain, mut reply) = (connect(&cluster), String::new());
+        let mut plain = connect(&cluster);
+        let mut reply = String::new();
         plain.write_all(b"SET a 1\r\nINFO\r\n").expect("an open socket");
         plain.read_to_string(&mut reply).expect("the connection is not reset");
         assert_eq!(
@@ -192,7 +198,8 @@ fn plain_text_and_tls_on_the_wrong_port_are_explained() {
     assert_eq!(open(&cluster).call("GET a"), "_");
 
     // A first message that claims 60,000 bytes, in records of 4,096.
-    let (mut endless, mut record) = (connect(&cluster), vec![0; 5 + 4096]);
+    let mut endless = connect(&cluster);
+    let mut record = vec![0; 5 + 4096];
     record[..9].copy_from_slice(&[0x16, 3, 1, 0x10, 0, 1, 0, 0xEA, 0x60]);
     drop(endless.write_all(&record.repeat(5)));
     expect_closed(&endless, "too long");
@@ -240,8 +247,10 @@ fn no_handshake_bytes_hang_or_end_the_server() {
 }
 
 fn run_case(cluster: &Cluster, config: &Arc<ClientConfig>, seed: u64) {
-    let (mut rng, case) = (fastrand::Rng::with_seed(seed), format!("RAFT_TEST_SEED={seed}"));
-    let (mut socket, mut tls) = (connect(cluster), new_client(config));
+    let mut rng = fastrand::Rng::with_seed(seed);
+    let case = format!("RAFT_TEST_SEED={seed}");
+    let mut socket = connect(cluster);
+    let mut tls = new_client(config);
     tls.writer().write_all(b"PING\n").expect("it is buffered");
     let damaged_flight = rng.usize(..3); // there are two
     for flight in 0..2 {
@@ -285,7 +294,8 @@ fn damage(rng: &mut fastrand::Rng, bytes: &mut Vec<u8>) {
 }
 
 fn send_in_pieces(rng: &mut fastrand::Rng, mut socket: &TcpStream, bytes: &[u8]) -> io::Result<()> {
-    let (mut rest, piece_bytes_max) = (bytes, [8, 100, 10_000][rng.usize(..3)]);
+    let mut rest = bytes;
+    let piece_bytes_max = [8, 100, 10_000][rng.usize(..3)];
     while !rest.is_empty() {
         let piece;
         (piece, rest) = rest.split_at(rng.usize(1..=piece_bytes_max).min(rest.len()));

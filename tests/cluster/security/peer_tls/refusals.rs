@@ -45,7 +45,8 @@ fn hello(cluster: &Cluster, from: usize, to: usize) -> Vec<u8> {
     let socket = TcpStream::connect(listener.local_addr().expect("it is bound")).expect("connect");
     let (mut capture, _) = listener.accept().expect("a connection");
     capture.shutdown(std::net::Shutdown::Write).expect("half-close");
-    let (ours, to) = (identity(cluster, from), ServerId(to as u32));
+    let ours = identity(cluster, from);
+    let to = ServerId(to as u32);
     let deadline = Instant::now() + REPLY_TIMEOUT;
     handshake::initiate(Channel::plain(&socket), &ours, to, &NoHistory, deadline)
         .expect_err("nobody answers");
@@ -94,7 +95,8 @@ fn a_wrong_certificate_is_refused_with_the_reason_and_changes_nothing() {
     (1..=2).for_each(|id| cluster.serve(id));
     wait_for_links(&cluster, 1, "2=tls 3=down");
 
-    let (ca, foreign) = (cluster.authority(), Authority::new());
+    let ca = cluster.authority();
+    let foreign = Authority::new();
     for (certificate, logged, sent) in [
         (None, "no certificate", "CertificateRequired"),
         (Some(ca.issue(&Subject::client("app"))), "is not a server's", "CertificateUnknown"),

@@ -41,7 +41,8 @@ fn an_unchanged_store_is_snapshotted_once() {
     let noop = |number: u64| Entry { payload: Payload::Noop, ..entry(at(number, 3)) };
     let mut receive = |number: u64, entry: Entry| {
         let prev = if number == 1 { at(0, 0) } else { at(number - 1, 3) };
-        let (leader_commit, heartbeat_seq) = (index(number), HeartbeatSeq(0));
+        let leader_commit = index(number);
+        let heartbeat_seq = HeartbeatSeq(0);
         let entries = vec![entry];
         let message = AppendEntries { term: term(3), prev, entries, leader_commit, heartbeat_seq };
         follower.step(LEADER, Message::AppendEntries(message));

@@ -39,7 +39,8 @@ pub(super) fn instrument(
     function: &mut Prototype<'_>,
     conversions: Conversions,
 ) -> Result<(), &'static str> {
-    let (code, lines) = (std::mem::take(&mut function.code), std::mem::take(&mut function.lines));
+    let code = std::mem::take(&mut function.code);
+    let lines = std::mem::take(&mut function.lines);
     let scratch = function.register_count.into();
     let mut out = Emitter {
         function,
@@ -114,7 +115,9 @@ impl<'a> Emitter<'a, '_> {
     /// Emits an instruction with its guards. A jump is emitted last.
     fn rewrite(&mut self, code: &[Instruction], index: usize) {
         let it = code[index];
-        let (a, b, c) = (Operand(it.a()), Operand(it.b()), Operand(it.c()));
+        let a = Operand(it.a());
+        let b = Operand(it.b());
+        let c = Operand(it.c());
         let is_portable = self.conversions == Conversions::Portable;
         match it.op() {
             op::GETTABLE | op::SELF => self.call_if(Switch::Lookup, Guard::Lookup, &[b]),
@@ -204,7 +207,8 @@ impl<'a> Emitter<'a, '_> {
     /// Emits the guard of the instruction that ends the open list with which `code` starts.
     fn before_open_list(&mut self, code: &[Instruction]) {
         let calls = code[1..].iter().take_while(|it| it.op() == op::CALL && it.c() == 0).count();
-        let (producer, last) = (code[calls], code[calls + 1]);
+        let producer = code[calls];
+        let last = code[calls + 1];
         match last.op() {
             op::TAILCALL => self.note_tail_call(),
             // `return x, f()` copies the results of `f`, and so does each level of a recursion.
@@ -266,7 +270,8 @@ impl<'a> Emitter<'a, '_> {
 
     /// `if switch then start, limit, step = guard(start, limit, step) end`
     fn read_bounds(&mut self, first: u32) {
-        let (base, bounds) = (self.scratch, [first, first + 1, first + 2]);
+        let base = self.scratch;
+        let bounds = [first, first + 1, first + 2];
         self.load_global(base, Switch::Arithmetic.variable());
         self.skip_unless(base, 8);
         self.call_at(base, Guard::Bounds, &bounds.map(Operand), 3);

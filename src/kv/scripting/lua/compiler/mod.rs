@@ -79,7 +79,8 @@ fn compile_with(
     let plain = plain?.dump(false);
     let (header, mut main) = bytecode::read(&plain).ok_or("unreadable bytecode")?;
     prepare(&mut main);
-    let (mut strings, name_len_max) = (Vec::new(), main.name_len_max());
+    let mut strings = Vec::new();
+    let name_len_max = main.name_len_max();
     let code_len_max = instrument_all(&mut main, conversions, &mut strings)?;
     let profile = Profile { constants: Constants::of(strings), code_len_max, name_len_max };
 

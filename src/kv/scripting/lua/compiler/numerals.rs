@@ -46,7 +46,8 @@ pub(super) fn parse_exactly<T>(
 }
 
 fn find(text: &[u8]) -> Vec<(Range<usize>, Token)> {
-    let (mut tokens, mut rest) = (Vec::new(), text);
+    let mut tokens = Vec::new();
+    let mut rest = text;
     while let Some(token) = next_token(&mut rest) {
         let end = text.len() - rest.len();
         let start = end - token.len();
@@ -77,7 +78,8 @@ fn replace(
     tokens: &[(Range<usize>, Token)],
     spell: fn(usize, f64, bool) -> String,
 ) -> Vec<u8> {
-    let (mut result, mut copied) = (Vec::new(), 0);
+    let mut result = Vec::new();
+    let mut copied = 0;
     for (index, (range, token)) in tokens.iter().enumerate() {
         let spelling = match *token {
             Token::Number { value, is_before_parenthesis } => {
@@ -105,7 +107,8 @@ fn exact(number: f64) -> String {
     let (fraction, exponent) = libm::frexp(number);
     let significand = (fraction * (1u64 << 53) as f64) as u64;
     let zeros = significand.trailing_zeros();
-    let (odd, exponent) = (significand >> zeros, exponent - 53 + zeros as i32);
+    let odd = significand >> zeros;
+    let exponent = exponent - 53 + zeros as i32;
     match exponent {
         0.. => format!("({odd}*0x1p{exponent})"),
         -1000..0 => format!("({odd}/0x1p{})", -exponent),

@@ -16,7 +16,9 @@ pub(in crate::kv::scripting::lua) fn compile_steps(text: &[u8]) -> u64 {
     let mut steps = BYTE_STEPS * text.len() as u64;
     let mut chains = Chains::default();
     // Upper bounds on the pending jumps: in total, and outside each open block.
-    let (mut jumps, mut outer_jumps, mut breaks) = (0, Vec::new(), 0);
+    let mut jumps = 0;
+    let mut outer_jumps = Vec::new();
+    let mut breaks = 0;
     let mut rest = text;
     while let Some(token) = next_token(&mut rest) {
         let chain = match token {
@@ -59,7 +61,9 @@ pub(super) fn without_folding(text: &[u8]) -> Vec<u8> {
     if memchr::memchr2(b'^', b'%', text).is_none() {
         return text.to_vec();
     }
-    let (mut result, mut rest, mut copied) = (Vec::new(), text, 0);
+    let mut result = Vec::new();
+    let mut rest = text;
+    let mut copied = 0;
     while let Some(token) = next_token(&mut rest) {
         if token == b"^" || token == b"%" {
             let end = text.len() - rest.len();

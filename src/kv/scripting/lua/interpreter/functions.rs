@@ -243,7 +243,8 @@ impl Interpreter {
         let lua = &self.lua;
         math::seed(lua, invocation.seed);
         self.globals.hide_arguments()?;
-        let (keys, arguments) = (list(lua, invocation.keys)?, list(lua, invocation.arguments)?);
+        let keys = list(lua, invocation.keys)?;
+        let arguments = list(lua, invocation.arguments)?;
         match self.loader().run.call((callback, keys, arguments))? {
             (true, result) => self.globals.libraries.to_reply(lua, &result),
             (false, error) => {

@@ -84,7 +84,8 @@ impl Interpreter {
         lua.set_app_data(conversions);
         let globals = Globals::new(&lua)?;
         meter::collect(&lua)?;
-        let (scripts, live_bytes) = (BTreeMap::new(), lua.used_memory());
+        let scripts = BTreeMap::new();
+        let live_bytes = lua.used_memory();
         Ok(Interpreter {
             globals,
             scripts,

@@ -96,7 +96,8 @@ impl Packer<'_> {
 
     /// A table is an array if its keys are exactly 1 to n.
     fn table(&mut self, table: &Table, depth: usize) -> Result<()> {
-        let (mut count, mut greatest) = (0, 0);
+        let mut count = 0;
+        let mut greatest = 0;
         for entry in cost::entries(self.lua, table)? {
             count += 1;
             greatest = match entry?.0 {
@@ -127,7 +128,8 @@ impl Packer<'_> {
 /// Unless all of the input is asked for, the first result is the next offset, or -1 at the end.
 fn unpack(call: &Arguments<'_>, limit: i64, offset: i64) -> Result<Vec<Value>> {
     let input = call.string(1)?;
-    let (shown, length) = (offset as i32, input.len());
+    let shown = offset as i32;
+    let length = input.len();
     if offset < 0 || limit < 0 {
         let text =
             format!("Invalid request to unpack with offset of {shown} and limit of {limit}.");

@@ -46,7 +46,8 @@ impl<'a> Format<'a> {
             if sum > i32::MAX as u64 {
                 return Err(self.call.fail("integral size overflow"));
             }
-            (count, self.rest) = (Some(sum), rest);
+            count = Some(sum);
+            self.rest = rest;
         }
         Ok(count.map_or(default, |count| count as usize))
     }
@@ -149,7 +150,8 @@ fn pack(call: &Arguments<'_>) -> Result<Value> {
 }
 
 fn unpack(call: &Arguments<'_>) -> Result<Vec<Value>> {
-    let (text, data) = (call.string(1)?, call.string(2)?);
+    let text = call.string(1)?;
+    let data = call.string(2)?;
     let mut format = Format::new(call, &text)?;
     let mut offset = match call.integer_or(3, 1)? {
         0 => return Err(call.bad(3, "offset must be 1 or greater")),

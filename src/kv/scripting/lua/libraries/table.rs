@@ -75,7 +75,8 @@ fn charge_comparison(call: &Arguments<'_>) -> Result<Value> {
 fn concat(call: &Arguments<'_>) -> Result<Value> {
     let separator = if call.has(2) { Some(call.string(2)?) } else { None };
     let table = call.table(1)?;
-    let (first, last) = (call.int_or(3, 1)?, call.int_or(4, length(call.lua, table)?)?);
+    let first = call.int_or(3, 1)?;
+    let last = call.int_or(4, length(call.lua, table)?)?;
     meter::count_lookup(call.lua, table.clone(), (last - first + 1).max(0) as u64)?;
     let mut output = Buffer::new(call.lua);
     for index in first..=last {

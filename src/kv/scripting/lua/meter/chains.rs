@@ -29,7 +29,8 @@ pub(super) enum Key {
 
 /// Lua's hash of a string.
 pub(super) fn hash(bytes: &[u8]) -> u32 {
-    let (mut hash, mut end) = (bytes.len() as u32, bytes.len());
+    let mut hash = bytes.len() as u32;
+    let mut end = bytes.len();
     let step = (bytes.len() >> 5) + 1;
     while end >= step {
         hash ^= (hash << 5).wrapping_add(hash >> 2).wrapping_add(bytes[end - 1].into());

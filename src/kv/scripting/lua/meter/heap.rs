@@ -100,7 +100,8 @@ impl Heap {
         estimates: Estimates,
         is_new: bool,
     ) -> Result<usize, Halt> {
-        let (mut grown_bytes, mut jump_bytes) = (self.grown_bytes(), self.jump_bytes_max);
+        let mut grown_bytes = self.grown_bytes();
+        let mut jump_bytes = self.jump_bytes_max;
         if !is_new {
             // A new interpreter would also allocate the strings that this one already had. Its
             // stack may be twice as large, and its table of strings would have to grow.

@@ -177,7 +177,8 @@ pub(in crate::kv::scripting::lua) fn end_loading(
     lua: &Lua,
     reset: Reset,
 ) -> Result<(LibraryState, Table)> {
-    let (kept, copy) = (shared(lua).kept.clone(), lua.create_table()?);
+    let kept = shared(lua).kept.clone();
+    let copy = lua.create_table()?;
     let meter = &mut *meter(lua);
     let Phase::Loading(mut state) = std::mem::replace(&mut meter.phase, Phase::Calling(None))
     else {

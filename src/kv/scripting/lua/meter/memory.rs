@@ -198,7 +198,8 @@ fn count_survivors(lua: &Lua) -> Result<()> {
 /// A weak table would show which values the collector has freed. All metatables are kept, so their
 /// `__mode` can be switched off for the time of the collection.
 fn collect_without_weak_tables(lua: &Lua) -> Result<()> {
-    let (kept, kept_len) = (shared(lua).kept.clone(), meter(lua).kept_len);
+    let kept = shared(lua).kept.clone();
+    let kept_len = meter(lua).kept_len;
     charge(lua, 10 * kept_len as u64)?;
     let modes = lua.create_table()?;
     for index in 1..=kept_len {

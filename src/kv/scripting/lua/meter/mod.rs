@@ -240,7 +240,8 @@ pub(super) fn install(lua: &Lua) -> Result<Tables> {
 /// Starts to meter a run. It has a `heap` from cluster version 7 on.
 pub(super) fn start(lua: &Lua, steps_left: u64, heap: Option<Heap>, is_new: bool) -> Result<()> {
     let tariff = if heap.is_some() { Tariff::VERSION_7 } else { Tariff::VERSION_6 };
-    let (start_steps, strings) = (steps_left, strings::Strings::new());
+    let start_steps = steps_left;
+    let strings = strings::Strings::new();
     *meter(lua) =
         Meter { steps_left, start_steps, tariff, heap, is_new, strings, ..Meter::default() };
     shared(lua).environment.raw_set(LINE_OF_TAIL_CALL, 0)?;
@@ -300,7 +301,8 @@ pub(super) fn lend<T>(
     let used_bytes = meter.claim(0)?;
     let result = host.settle(meter.steps_left, used_bytes).and_then(|()| work(host));
     if let Some((heap, left)) = meter.heap.as_mut().zip(host.take_back()) {
-        (meter.steps_left, heap.allowed_bytes) = (left.steps, left.memory_bytes);
+        meter.steps_left = left.steps;
+        heap.allowed_bytes = left.memory_bytes;
     }
     result.map_err(|limit| meter.stop(Halt::Limit(limit)))
 }

@@ -70,8 +70,10 @@ impl Similar {
         }
         let colliding = self.count(empty, is_new);
         self.recent_in_long_chains += u32::from(is_new && colliding == 0 && chain > LONG_CHAIN);
-        let (mut prefix, mut others) = (empty, colliding);
-        let (mut steps, mut compared_bytes) = (PREFIX_STEPS, 0);
+        let mut prefix = empty;
+        let mut others = colliding;
+        let mut steps = PREFIX_STEPS;
+        let mut compared_bytes = 0;
         let mut checksum = crc32fast::Hasher::new();
         while others > 0
             && let len = prefix.len + PREFIX_BYTES_MIN.max(prefix.len / 4)

@@ -66,7 +66,9 @@ impl Strings {
 
     /// Adds a string, and returns the cost of finding its place among the others.
     fn insert(&mut self, bytes: &[u8], epoch: u32, address: usize, is_version_6: bool) -> u64 {
-        let (hash, known, were_colliding) = (hash(bytes), self.chains.len(), self.are_colliding());
+        let hash = hash(bytes);
+        let known = self.chains.len();
+        let were_colliding = self.are_colliding();
         let chain = self.chains.insert(Key::String { hash, epoch, address });
         let constants = self.constants_chain / 4;
         let steps_per_link = 1 + bytes.len() as u64 / 256;
@@ -92,7 +94,8 @@ pub(in crate::kv::scripting::lua) struct Constants {
 
 impl Constants {
     pub(in crate::kv::scripting::lua) fn of(strings: Vec<&[u8]>) -> Constants {
-        let (mut constants, mut chains) = (Constants::default(), Chains::default());
+        let mut constants = Constants::default();
+        let mut chains = Chains::default();
         for bytes in strings {
             constants.len_max = constants.len_max.max(bytes.len());
             constants.numeral_len_max = constants.numeral_len_max.max(numeral_len(bytes));
@@ -148,8 +151,10 @@ pub(in crate::kv::scripting::lua) fn count_string(lua: &Lua, string: &LuaString)
 fn count(lua: &Lua, string: &LuaString, bytes: &[u8]) -> Result<()> {
     let address = string.to_pointer().addr();
     let mut meter = meter(lua);
-    let (epoch, is_version_6) = (meter.collections, meter.heap.is_none());
-    let (known, record_bytes) = (meter.strings.chains.len(), meter.strings.record_bytes());
+    let epoch = meter.collections;
+    let is_version_6 = meter.heap.is_none();
+    let known = meter.strings.chains.len();
+    let record_bytes = meter.strings.record_bytes();
     let steps = meter.tariff.string + meter.strings.insert(bytes, epoch, address, is_version_6);
     let record_bytes = meter.strings.record_bytes() - record_bytes;
     meter.count_record(record_bytes);

@@ -93,7 +93,8 @@ fn update(lua: &Lua, table: &Table, change: &mut dyn FnMut(&mut Record)) -> Resu
     let mut meter = meter(lua);
     let tables = meter.tables.len();
     let record = meter.tables.entry(address(table)).or_default();
-    let (was_slow, keys) = (record.is_slow(), record.chains.len());
+    let was_slow = record.is_slow();
+    let keys = record.chains.len();
     change(record);
     let new_keys = record.chains.len() - keys;
     let must_watch = !was_slow && record.is_slow();
@@ -352,7 +353,8 @@ pub(in crate::kv::scripting::lua) fn count_next(
     {
         count_unused_slots(lua, table, index)?;
     }
-    let (from, to) = (key_of(key), key_of(found));
+    let from = key_of(key);
+    let to = key_of(found);
     let mut meter = meter(lua);
     let Some(record) = meter.tables.get_mut(&address(table)) else { return Ok(()) };
     let mut steps = ENTRY_STEPS + record.lookup_steps();

@@ -55,7 +55,8 @@ fn every_double_can_be_written_in_a_script() {
 #[test]
 fn the_same_strings_are_numbers_as_in_plain_lua() {
     const PARTS: &str = "0|1|25|.|e|E|p|x|0x|f|+|-| |\t|\x0b|\0|inf|inity|NaN|nan|(|)|_";
-    let (lua, parts) = (mlua::Lua::new(), Vec::from_iter(PARTS.split('|')));
+    let lua = mlua::Lua::new();
+    let parts = Vec::from_iter(PARTS.split('|'));
     let mut random = fastrand::Rng::with_seed(1);
     lua.set_app_data(crate::kv::scripting::lua::Conversions::Portable);
     crate::kv::scripting::lua::meter::install(&lua).expect("a meter");

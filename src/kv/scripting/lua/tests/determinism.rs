@@ -95,9 +95,11 @@ fn collections_happen_at_the_same_points_and_clear_no_weak_table() {
             return {{ type(weak[1]), getmetatable(weak).__mode, order }}"
         )
     };
-    let (small, large) = (probe(1 << 20), probe(SCRIPT_COLLECTION_BYTES));
+    let small = probe(1 << 20);
+    let large = probe(SCRIPT_COLLECTION_BYTES);
     forget_history();
-    let (without_collection, with_collection) = (run(&small), run(&large));
+    let without_collection = run(&small);
+    let with_collection = run(&large);
     assert!(with_collection.starts_with("table v "), "{with_collection}");
     assert_ne!(without_collection, with_collection, "the order shows a collection");
     // Lua's own collector would start later in this larger heap.

@@ -9,7 +9,8 @@ use crate::kv::scripting::lua::{self, Conversions, Invocation, Program, Reset};
 /// A library with the function `f`, which has `body`.
 fn load(top_level: &str, body: &str, reset: Reset) -> Result<Library, String> {
     let text = format!("#!lua\n{top_level}\nredis.register_function('f', function() {body} end)");
-    let (name, text) = (Bytes::from("l"), Bytes::from(text));
+    let name = Bytes::from("l");
+    let text = Bytes::from(text);
     let outcome = lua::load_library(&name, &text, Conversions::Portable, reset);
     match outcome.error {
         Some(error) => Err(String::from_utf8_lossy(&error).into_owned()),

@@ -46,14 +46,17 @@ impl Host for Counter {
     fn log(&mut self, _: u8, _: &[u8]) {}
 
     fn restart(&mut self) {
-        (self.calls, self.restarts) = (0, self.restarts + 1);
+        self.calls = 0;
+        self.restarts = self.restarts + 1;
     }
 }
 
 impl Counter {
     /// Returns the result as text, and the steps used. All scripts have the same digest.
     fn run(&mut self, steps: u64, seed: u64, text: &str) -> (String, u64) {
-        let (digest, text, mut steps_left) = (&[0xab; 20], text.as_bytes(), steps);
+        let digest = &[0xab; 20];
+        let text = text.as_bytes();
+        let mut steps_left = steps;
         let conversions = if self.is_version_6 { Conversions::Libc } else { Conversions::Portable };
         let has_budget = !self.is_version_6 && !self.has_old_charges;
         let entry_bytes = has_budget.then_some(self.entry_bytes.unwrap_or(ENTRY_BYTES));

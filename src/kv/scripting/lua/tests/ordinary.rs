@@ -57,7 +57,8 @@ fn common_idioms_are_far_cheaper_than_at_version_6() {
         "local job = { text = ('x'):rep(4000) }
         for i = 1, 500 do cjson.decode(cjson.encode(job)) end",
     ] {
-        let (old, new) = (measure_at_version_6(text).1, steps(text));
+        let old = measure_at_version_6(text).1;
+        let new = steps(text);
         assert!(new < old / 3, "{old} and {new} steps: {text}");
     }
 }

@@ -60,7 +60,8 @@ fn try_command(replica: &mut Replica, spec: &Spec, random: &Random) {
     for _ in 0..TRIES_MAX {
         let line = commands::generate(spec, random);
         let line = line.unwrap_or_else(|| panic!("the arguments never fit {}", spec.name));
-        let (text, statement) = (shown(&line.words), Statement::in_first(line.action));
+        let text = shown(&line.words);
+        let statement = Statement::in_first(line.action);
         if replica.apply(&text, &Proposal::Single(statement.clone())) == Outcome::Failed {
             continue;
         }
@@ -158,7 +159,8 @@ fn check(seed: u64, excess: &str) -> Vec<String> {
         failures.push(format!("the replicas disagree on {entry}\n{first}\n{second}"));
     }
     let count = |kind: &str| first.iter().filter(|result| result.starts_with(kind)).count();
-    let (done, stopped) = (count("done"), count("stopped"));
+    let done = count("done");
+    let stopped = count("stopped");
     println!("RAFT_TEST_SEED={seed}: {} entries, {done} done, {stopped} stopped", first.len());
     if failures.is_empty() && (done < 3 * TABLE.len() / 2 || stopped < 10) {
         failures.push("too few entries succeed or reach their budget".to_owned());

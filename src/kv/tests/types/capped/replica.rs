@@ -51,7 +51,8 @@ impl Replica {
         commands::populate(&mut client, len);
         let mut machine = std::mem::take(&mut client.server.machine);
         drop(client);
-        let (index, now_ms) = (machine.applied_index() + 1, machine.clock_ms());
+        let index = machine.applied_index() + 1;
+        let now_ms = machine.clock_ms();
         let time_of_day = Control::SetTimeOffset(1 << 40);
         machine.apply_leader_entry(index, now_ms, Some(&time_of_day), &mut Vec::new());
         if starts_from_snapshot {
@@ -75,17 +76,20 @@ impl Replica {
         self.machine = self.first_state.clone();
         let budgets = [(1, MemberBudget::new(1, budget))];
         let control = Control::RecordBudgets(budgets.into_iter().collect());
-        let (index, now_ms) = (self.next_index(), self.machine.clock_ms());
+        let index = self.next_index();
+        let now_ms = self.machine.clock_ms();
         self.machine.apply_leader_entry(index, now_ms, Some(&control), &mut Vec::new());
         assert_eq!(self.machine.cluster().entry_budget(), budget);
     }
 
     /// Applies an entry, and prints its result and whether it has exceeded the budget.
     pub(super) fn apply(&mut self, text: &str, proposal: &Proposal) -> Outcome {
-        let (index, now_ms) = (self.next_index(), self.machine.clock_ms() + 1);
+        let index = self.next_index();
+        let now_ms = self.machine.clock_ms() + 1;
         let mut bytes = encoding::encode(proposal, 0);
         encoding::tag(&mut bytes, RequestId { server: 1, incarnation: 1, sequence: index }, index);
-        let (body, mut events) = (encoding::decode_committed(index, &bytes), Vec::new());
+        let body = encoding::decode_committed(index, &bytes);
+        let mut events = Vec::new();
         let budget = self.machine.cluster().entry_budget();
         let time_max = Duration::from_millis(self.slowdown_max * u64::from(budget.time_ms));
         println!("\nentry: {text}");
@@ -93,14 +97,16 @@ impl Replica {
         // The kernel ends an entry that would not end by itself.
         limit(Resource::Cpu, (processor_time() + 2 * time_max).as_secs() + 5);
         ALLOCATOR.reset_peak_usage();
-        let (bytes_before, time_before) = (ALLOCATOR.current_usage(), processor_time());
+        let bytes_before = ALLOCATOR.current_usage();
+        let time_before = processor_time();
         let applied = self.machine.apply_body(index, now_ms, body, &mut events);
         let time = processor_time() - time_before;
         let peak_bytes = ALLOCATOR.peak_usage().saturating_sub(bytes_before) as u64;
         drop(self.machine.take_garbage());
 
         let reply = applied.and_then(|it| it.reply).expect("each request is new");
-        let (outcome, state_hash) = (Outcome::of(&reply), self.machine.state_hash());
+        let outcome = Outcome::of(&reply);
+        let state_hash = self.machine.state_hash();
         let kind = format!("{outcome:?}").to_lowercase();
         let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&reply);
         println!("result: {kind}, reply {hash:x}, {} events, state {state_hash:x}", events.len());

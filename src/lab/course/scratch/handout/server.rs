@@ -81,7 +81,8 @@ fn main() -> std::io::Result<()> {
         match event["event"].as_str().unwrap_or_default() {
             "start" => {
                 server = Server { random: server.random, ..Server::default() };
-                let (id, servers) = (from_value(field("id"))?, from_value(field("servers"))?);
+                let id = from_value(field("id"))?;
+                let servers = from_value(field("servers"))?;
                 server.on_start(id, servers, from_value(field("disk"))?);
             }
             "tick" => server.on_tick(),

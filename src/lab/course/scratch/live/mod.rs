@@ -56,7 +56,8 @@ pub fn run_cluster(
         let arrivals = network::listen(listener, size);
         let mut server = Server { id, disk, arrivals, peers, clients: BTreeMap::new() };
         server.announce(&format!("listens: nc {} {}", own.ip(), own.port()));
-        let (program, failed) = (program.clone(), failed.clone());
+        let program = program.clone();
+        let failed = failed.clone();
         thread::spawn(move || {
             let Err(error) = server.run(&program);
             failed.send(CourseError::Failed(format!("{id} has stopped: {error}")))
@@ -85,8 +86,12 @@ impl Server {
     fn run_until_crash(&mut self, program: &Program) -> io::Result<()> {
         let failed = |it: Violation| io::Error::other(it.detail);
         let mut process = program.spawn(Echo::Stderr).map_err(failed)?;
-        let (disk, servers) = (self.disk.recover()?, self.peers.keys().map(|it| it.0).collect());
-        let (mut count, mut seq, mut status, mut next_tick) = (disk.len(), 0, None, Instant::now());
+        let disk = self.disk.recover()?;
+        let servers = self.peers.keys().map(|it| it.0).collect();
+        let mut count = disk.len();
+        let mut seq = 0;
+        let mut status = None;
+        let mut next_tick = Instant::now();
         let mut next = Some(Event::Start { id: self.id, servers, disk, picture: false });
         while let Some(event) = &next.take().or_else(|| self.wait(&mut next_tick)) {
             seq += 1;

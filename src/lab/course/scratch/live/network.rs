@@ -93,7 +93,8 @@ fn execute(line: &str, server: &SyncSender<Arrival>, size: u32) -> Option<String
         ("GET", &[key]) => Request::Get { id, key: key.into() },
         _ => return Some(USAGE.into()),
     };
-    let (is_set, (client, reply)) = (matches!(request, Request::Set { .. }), sync_channel(1));
+    let is_set = matches!(request, Request::Set { .. });
+    let (client, reply) = sync_channel(1);
     server.send(Arrival::Request(request, client)).ok()?;
     Some(match reply.recv_timeout(SCRATCH_REQUEST_TIMEOUT) {
         Ok(Reply { error: Some(it), .. }) => {

@@ -76,7 +76,8 @@ impl Cluster<'_, '_> {
         let Some((&(first_step, first_packet), later)) = self.trace.marks.split_first() else {
             return Vec::new();
         };
-        let (mut deviations, mut counts) = (Vec::new(), BTreeMap::<Class, usize>::new());
+        let mut deviations = Vec::new();
+        let mut counts = BTreeMap::<Class, usize>::new();
         let mut add = |class: Class, step, prefix| {
             let count = counts.entry(class).or_default();
             let is_about_disks = matches!(self.stage, Stage::Persistence | Stage::Snapshots);
@@ -115,7 +116,9 @@ impl Cluster<'_, '_> {
     pub fn deviate(&mut self, scenario: &[Step], deviation: &Deviation) -> Check {
         let Deviation { fault, step, prefix, .. } = *deviation;
         scenario[..prefix].iter().try_for_each(|&it| self.execute(it))?;
-        let (id, sent, applied) = (step.server, self.network.len(), self.history.applied.len());
+        let id = step.server;
+        let sent = self.network.len();
+        let applied = self.history.applied.len();
         let received = step.find_packet(&self.network);
         let last_received = received.or(self.servers[&id].received.last().copied());
         let peer = last_received.map(|at| self.network[at].from).filter(|&it| it != id);

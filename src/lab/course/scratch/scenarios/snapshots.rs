@@ -90,7 +90,8 @@ pub fn vote_fills_the_disk(cluster: &mut Cluster) -> Check {
     cluster.next((a, Action::Restart))?;
     let snapshots = cluster.servers[&c].snapshots;
     for _ in 0..VOTES_MAX {
-        let (start, term) = (cluster.network.len(), cluster.servers[&c].term);
+        let start = cluster.network.len();
+        let term = cluster.servers[&c].term;
         for candidate in [a, b] {
             cluster.time_out_until(&[candidate, c], |it| it.term > term)?;
             cluster.deliver(&[candidate], |_| false)?;
@@ -203,7 +204,8 @@ fn delay_replies(
     cluster.pass(a, &[b], start..cluster.network.len())?;
     write(cluster, counts[1])?;
     // A leader that pipelines goes back only after a rejection, so its newest packet comes first.
-    let (sent, disk) = (cluster.network.len(), cluster.servers[&c].disk.clone());
+    let sent = cluster.network.len();
+    let disk = cluster.servers[&c].disk.clone();
     let newest = cluster.network.iter().rposition(|it| it.to == c).unwrap_or(sent);
     cluster.pass(a, &[c], newest..sent)?;
     let rejected = if cluster.servers[&c].disk == disk { cluster.network.len() } else { sent };

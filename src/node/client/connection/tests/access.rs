@@ -42,7 +42,8 @@ impl Server {
 
     /// With these users at the end of its log, and none in its snapshot.
     fn restarted(users: Users, password_file: PasswordFile) -> Server {
-        let (last, is_provisional) = (EntryId::new(Term(0), Index(0)), users != Users::default());
+        let last = EntryId::new(Term(0), Index(0));
+        let is_provisional = users != Users::default();
         let recovered = RecoveredUsers { users: users.clone(), last, is_provisional };
         let auth = Auth::new(recovered, password_file, TIMEOUT, &Spawner::new());
         let settings = Arc::<RuntimeSettings>::default();
@@ -236,7 +237,8 @@ fn a_login_without_a_leader_writes_only_behind_a_read_and_ends_with_its_password
 #[test]
 fn being_local_matters_only_to_a_client_without_a_password_in_an_open_cluster() {
     let mut server = Server::new();
-    let (mut anonymous, mut alice) = (server.connect(), server.log_in(true));
+    let mut anonymous = server.connect();
+    let mut alice = server.log_in(true);
     assert!(!anonymous.connection.is_identified() && alice.connection.is_identified());
     alice.receive("RESET\n");
     assert!(!alice.connection.is_identified());

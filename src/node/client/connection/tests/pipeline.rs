@@ -148,10 +148,12 @@ fn a_lack_of_space_refuses_only_its_own_request() {
 #[test]
 fn a_client_that_never_pauses_gets_its_replies_and_is_disconnected() {
     let mut driver = refused();
-    let (start, mut sent) = (driver.now, 2);
+    let start = driver.now;
+    let mut sent = 2;
     while driver.receive("INCR n\n") != DriverAction::Continue {
         assert!(driver.now < start + WITHHOLD_MAX);
-        (driver.now, sent) = (driver.now + PAUSE / 2, sent + 1);
+        driver.now = driver.now + PAUSE / 2;
+        sent = sent + 1;
     }
     assert_eq!(driver.send_words(), vec!["-TRYAGAIN"; sent]);
     assert_eq!((driver.receive(""), driver.slots()), (DriverAction::ShutDownOutput, vec![0]));

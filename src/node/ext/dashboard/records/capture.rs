@@ -71,7 +71,8 @@ impl Captures {
     /// Decodes the newest entries first.
     fn summarize(&self, entries: &[Item]) -> Vec<EntrySummary> {
         let mut known = self.summaries.lock();
-        let (mut earlier, mut decoded_bytes) = (std::mem::take(&mut *known), 0);
+        let mut earlier = std::mem::take(&mut *known);
+        let mut decoded_bytes = 0;
         let mut summarize = |entry: &Entry| {
             let may_decode =
                 decoded_bytes < REPORT_DECODED_BYTES_MAX && entry.bytes() <= REPORT_ENTRY_BYTES_MAX;

@@ -75,19 +75,23 @@ impl MirrorState {
 
     /// Adds the answer to a request for what follows [`position`](Self::position).
     pub fn merge(&mut self, mut new: Report) {
-        let (events, messages) = (take(&mut new.events), take(&mut new.messages));
+        let events = take(&mut new.events);
+        let messages = take(&mut new.messages);
         let samples = new.samples.take().unwrap_or_default();
         if let Some((old, _)) =
             self.report.take().filter(|it| it.0.position.run == new.position.run)
         {
-            (new.events, new.messages, new.samples) = (old.events, old.messages, old.samples);
+            new.events = old.events;
+            new.messages = old.messages;
+            new.samples = old.samples;
         }
         events.into_iter().for_each(|event| report::push_event(&mut new.events, event));
         new.messages.extend(messages);
         report::trim_messages(&mut new.messages, new.time_ms);
         let history = new.samples.get_or_insert_default();
         samples.into_iter().for_each(|sample| report::push_sample(history, sample));
-        (self.report, self.failure) = (Some((new, Instant::now())), None);
+        self.report = Some((new, Instant::now()));
+        self.failure = None;
     }
 
     /// The report for a viewer at `after`, with its times moved on to the present.
@@ -98,7 +102,8 @@ impl MirrorState {
         selection: Option<&Selection>,
     ) -> Option<Report> {
         let (all, arrived_at) = self.report.as_ref()?;
-        let (start, elapsed) = (after.within(all.position.run), arrived_at.elapsed());
+        let start = after.within(all.position.run);
+        let elapsed = arrived_at.elapsed();
         let samples = all.samples.as_ref().filter(|_| wants_history);
         let mut report = Report {
             time_ms: all.time_ms + elapsed.as_secs_f64() * 1000.0,

@@ -46,7 +46,11 @@ pub struct Records {
 
 impl Records {
     pub fn new(timeline: Arc<Timeline>) -> Records {
-        let (captures, store, samples, pools, mirrors) = Default::default();
+        let captures = Default::default();
+        let store = Default::default();
+        let samples = Default::default();
+        let pools = Default::default();
+        let mirrors = Default::default();
         Records { run: fastrand::u32(1..), timeline, captures, store, samples, pools, mirrors }
     }
 

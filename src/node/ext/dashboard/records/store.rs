@@ -130,7 +130,8 @@ impl LatestStores {
 impl StoreView {
     /// The first keys that start with `prefix` and that the user may read.
     pub fn capture(machine: &Mutex<StateMachine>, prefix: &str, rights: &Rights) -> Option<Self> {
-        let (wanted, is_filtered) = (decode_prefix(prefix)?, !rights.may_read_all_keys());
+        let wanted = decode_prefix(prefix)?;
+        let is_filtered = !rights.may_read_all_keys();
         // Seeking the filter among forbidden keys would reveal whether any of them starts with it.
         let mut prefixes = vec![&*wanted];
         if !rights.may_read_prefix(&wanted) {
@@ -140,10 +141,12 @@ impl StoreView {
         let machine = machine.try_lock_for(Duration::from_millis(REPORT_STORE_LOCK_MS_MAX))?;
         let (mut keys, is_complete) =
             machine.preview(&prefixes, REPORT_KEYS_MAX, REPORT_KEY_BYTES_MAX + 1);
-        let (applied_index, key_count) = (machine.applied_index(), machine.store().len());
+        let applied_index = machine.applied_index();
+        let key_count = machine.store().len();
         drop(machine);
         keys.retain(|it| it.key.starts_with(&wanted) && rights.may_read_key(&it.key));
-        let (prefix, keys) = (prefix.to_owned(), keys.iter().map(KeyView::of).collect());
+        let prefix = prefix.to_owned();
+        let keys = keys.iter().map(KeyView::of).collect();
         Some(StoreView { applied_index, key_count, prefix, is_complete, is_filtered, keys })
     }
 
@@ -180,7 +183,8 @@ mod tests {
     use super::*;
 
     fn view(applied_index: u64, keys: usize) -> StoreView {
-        let (key, string) = (vec![0xff; 1 << 16].into(), Some((vec![0xff; 65].into(), usize::MAX)));
+        let key = vec![0xff; 1 << 16].into();
+        let string = Some((vec![0xff; 65].into(), usize::MAX));
         let keys =
             vec![KeyView::of(&PreviewedKey { key, kind: "string", version: 1, string }); keys];
         let prefix = "ff".repeat(REPORT_PREFIX_BYTES_MAX);
@@ -222,7 +226,8 @@ mod tests {
 
     #[test]
     fn the_selection_that_was_asked_for_longest_ago_makes_way() {
-        let (mut recent, limit) = (Recent::<()>::default(), REPORT_SELECTIONS_MAX as u64);
+        let mut recent = Recent::<()>::default();
+        let limit = REPORT_SELECTIONS_MAX as u64;
         (0..limit).chain([0, limit]).for_each(|user| *recent.touch(&selection(user)));
         let users = Vec::from_iter(recent.0.iter().map(|it| it.0.user.0));
         assert_eq!(users, Vec::from_iter([limit, 0].into_iter().chain((2..limit).rev())));

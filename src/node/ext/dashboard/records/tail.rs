@@ -25,7 +25,8 @@ pub fn newest_first(log: &Log) -> Vec<Item> {
     let indexes = (1..=log.last_index().0).rev().take(REPORT_SCANNED_ENTRIES_MAX);
     let mut items = Vec::new();
     for entry in indexes.map_while(|index| log.entry_at(Index(index))) {
-        let (index, is_full) = (entry.id.index, items.len() == REPORT_ITEMS_MAX);
+        let index = entry.id.index;
+        let is_full = items.len() == REPORT_ITEMS_MAX;
         match (time_entry_name(log, entry), items.last_mut()) {
             (Some(added), Some(Item::TimeRun { first, name, .. })) => {
                 *first = index;

@@ -86,7 +86,8 @@ impl Timeline {
 
     /// Stops recording if no viewer has asked lately. Returns whether it has stopped just now.
     pub fn expire_viewers(&self, now: Instant) -> bool {
-        let (mut state, idle) = (self.state.lock(), Duration::from_millis(VIEWER_IDLE_MS_MAX));
+        let mut state = self.state.lock();
+        let idle = Duration::from_millis(VIEWER_IDLE_MS_MAX);
         let has_expired = state.viewed_at.take_if(|at| now > *at + idle).is_some();
         if has_expired {
             self.is_watched.store(false, Relaxed);
@@ -115,7 +116,8 @@ impl Timeline {
 
     /// Records what the server has recovered from its disk.
     pub fn record_start(&self, raft: &Raft) {
-        let (id, status) = (self.id, raft.status());
+        let id = self.id;
+        let status = raft.status();
         let log = match status.last_index.0 {
             0 => "an empty log".to_owned(),
             index => format!("its log up to index {index}"),
@@ -127,7 +129,9 @@ impl Timeline {
 
     pub(super) fn narrate(&self, narration: Narration, time_ms: f64) {
         let Narration { server, topic, text, tag, section } = narration;
-        let (topic, tag, section) = (topic.into(), tag.map(Into::into), section.map(Into::into));
+        let topic = topic.into();
+        let tag = tag.map(Into::into);
+        let section = section.map(Into::into);
         let events = &mut self.state.lock().events;
         let sequence = events.back().map_or(1, |it| it.sequence + 1);
         let event = ReportedEvent { sequence, time_ms, server, topic, text, tag, section };
@@ -146,7 +150,8 @@ impl Timeline {
         if !self.is_watched() {
             return;
         }
-        let (now, state) = (Instant::now(), &mut *self.state.lock());
+        let now = Instant::now();
+        let state = &mut *self.state.lock();
         let mut record = |class, summarize: &dyn Fn() -> MessageSummary| {
             state.received += 1;
             let rate = state.message_rates.entry((from, class)).or_default();
@@ -272,7 +277,8 @@ mod tests {
     #[test]
     fn a_flood_of_one_event_does_not_push_out_an_election() {
         let timeline = Timeline::new(ServerId(1));
-        let (term, candidate) = (Term(2), ServerId(3));
+        let term = Term(2);
+        let candidate = ServerId(3);
         record(&timeline, Event::Voted { term, candidate });
         for _ in 0..1000 {
             let reason = VoteRefusal::LeaderHeard;

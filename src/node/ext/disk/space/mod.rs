@@ -89,8 +89,8 @@ struct PartialSnapshot {
 
 impl DiskMonitor {
     pub fn of(config: &ServerConfig, recycled_max: usize, urgency: Urgency) -> DiskMonitor {
-        let (quota_bytes, segment_bytes) =
-            (config.storage.quota_bytes, config.storage.segment_bytes);
+        let quota_bytes = config.storage.quota_bytes;
+        let segment_bytes = config.storage.segment_bytes;
         let request_bytes = config.limits.request_bytes.max(config.limits.transaction_bytes);
         // Space for a larger entry is reserved when one arrives.
         let request_bytes = request_bytes.min(limits::USUAL_REQUEST_BYTES_MAX) as u64;
@@ -163,7 +163,8 @@ impl DiskMonitor {
             self.check(server, journal)?;
         }
         let (reported, wanted, is_blocked, is_late) = server.read(|server| {
-            let (raft, wanted) = (server.raft(), self.wanted_bytes(server));
+            let raft = server.raft();
+            let wanted = self.wanted_bytes(server);
             (raft.free_bytes(), wanted, raft.wants_more_space(), raft.snapshot_is_late())
         });
         self.snapshot_urgency.set(is_late || self.space_urgency.is_on());
@@ -193,7 +194,8 @@ impl DiskMonitor {
     /// A leader does not try to reserve for a large proposal that cannot fit. The attempt would
     /// take all the space that is left.
     fn wanted_bytes(&self, server: &Server) -> u64 {
-        let (raft, bytes) = (server.raft(), server.raft().wanted_bytes());
+        let raft = server.raft();
+        let bytes = server.raft().wanted_bytes();
         let is_hopeless = bytes > self.reservation.ahead_bytes
             && raft.is_leader()
             && !raft.is_blocked_on_space()
@@ -267,7 +269,8 @@ impl DiskMonitor {
     }
 
     fn schedule_check(&mut self, after: Duration, at_bytes: u64) {
-        (self.check_at, self.check_at_bytes) = (self.checked_at + after, at_bytes);
+        self.check_at = self.checked_at + after;
+        self.check_at_bytes = at_bytes;
     }
 
     fn measure(&self, server: &SharedServer) -> Option<Usage> {
@@ -302,7 +305,8 @@ impl DiskMonitor {
     }
 
     fn needs(&mut self, server: &Server) -> Needs {
-        let (raft, snapshots) = (server.raft(), server.raft().snapshots());
+        let raft = server.raft();
+        let snapshots = server.raft().snapshots();
         let Reservation { step_bytes, ahead_bytes, .. } = self.reservation;
         let store_bytes = server.store().snapshot_bytes();
         let has_shrunk = store_bytes < snapshots.newest_bytes() / 2; // keys may have expired

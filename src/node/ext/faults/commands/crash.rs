@@ -18,7 +18,8 @@ const LAST_CRASH_MS: u64 = 5000;
 pub(super) fn crash(node: &Node, ms: Option<u64>) -> Result<String, &'static str> {
     check_possible(&node.config)?;
     node.faults.begin_crash()?;
-    let (id, members) = (node.config.id, node.peers.members());
+    let id = node.config.id;
+    let members = node.peers.members();
     let announce = |member: &_, narrate| {
         forward::request(node, member, &ClusterFault::Crashing { narrate }).is_some()
     };

@@ -37,7 +37,8 @@ pub(super) fn forward(
     member: &Member,
     action: &FaultAction,
 ) -> Result<String, String> {
-    let (fault, is_crash) = (faults::encode(action), matches!(action, FaultAction::Crash { .. }));
+    let fault = faults::encode(action);
+    let is_crash = matches!(action, FaultAction::Crash { .. });
     let timeout = if is_crash { CRASH_TIMEOUT } else { FORWARD_TIMEOUT };
     let reply = match request_past_crash(node, member, &fault, timeout) {
         Ok(reply) => Ok(reply),

@@ -34,7 +34,8 @@ fn try_execute(
     scope: FaultScope,
 ) -> Result<Vec<String>, String> {
     check_enabled(node)?;
-    let (action, ours) = (&resolve_action(node, action)?, ServerId(node.config.id));
+    let action = &resolve_action(node, action)?;
+    let ours = ServerId(node.config.id);
     let target = match scope {
         FaultScope::Server(id) => ServerId(resolve(node, id)?),
         _ => ours,

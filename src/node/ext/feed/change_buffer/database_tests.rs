@@ -9,7 +9,8 @@ const B: ClientId = ClientId(2);
 fn event(index: u64, database: i64, effect: Effect) -> Event {
     let key = Bytes::from(if effect == Effect::Gap { "" } else { "key" });
     let mut event = Event::from(Change { index, key, value: None });
-    (event.database, event.effect) = (Database::new(database).expect("it exists"), effect);
+    event.database = Database::new(database).expect("it exists");
+    event.effect = effect;
     event
 }
 

@@ -199,7 +199,8 @@ impl ChangeBuffer {
         state.start = end + 1;
         (state.changes, state.versions) = Default::default();
         state.bytes = 0;
-        (state.complete_from, state.applied_index) = (applied_index + 1, applied_index);
+        state.complete_from = applied_index + 1;
+        state.applied_index = applied_index;
         for group in state.groups.iter_mut().flat_map(|groups| groups.values_mut()) {
             group.caught_up.clear();
             group.last_dropped = Some((end, applied_index));
@@ -244,7 +245,8 @@ impl ChangeBuffer {
             return Err(Gone { complete_from: state.complete_from });
         }
         let skipped = state.changes.count_before(from) as u64;
-        let (position, matches_end) = (Some(state.start + skipped), state.end());
+        let position = Some(state.start + skipped);
+        let matches_end = state.end();
         let group = state.groups[position_of(database)].entry(prefix.to_vec());
         group.or_insert_with(|| Group { matches_end, ..Group::default() }).subscribers += 1;
         let progress = progress_ticks.map(|interval_ticks| Progress {
@@ -420,7 +422,8 @@ impl State {
         let first = position.max(self.start);
         let skipped = usize::try_from(first - self.start).expect("a position is at most the end");
         let unread = (first..group.matches_end).zip(self.changes.iter_from(skipped));
-        let (mut bytes, mut next_position) = (0, None);
+        let mut bytes = 0;
+        let mut next_position = None;
         for (scanned, (position, change)) in unread.enumerate() {
             let is_covered = change.index >= from && change.database == database;
             let is_wanted = is_covered && change.key.starts_with(prefix);
@@ -433,7 +436,8 @@ impl State {
             let more_bytes = if is_wanted { weight(change.bytes() + version_bytes) } else { 0 };
             if is_gap || scanned == SCANNED_MAX || bytes > 0 && bytes + more_bytes > READ_BYTES_MAX
             {
-                (page.is_caught_up, page.resume_from) = (false, from.max(change.index));
+                page.is_caught_up = false;
+                page.resume_from = from.max(change.index);
                 next_position = Some(position);
                 break;
             }

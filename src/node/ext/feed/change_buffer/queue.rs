@@ -81,12 +81,14 @@ impl EventQueue {
             // The next events probably resemble the last ones.
             let last = self.chunks.back().map(|last| (last.bytes.len(), last.whole.len()));
             let (bytes, whole) = last.unwrap_or_default();
-            let (bytes, whole) = (Vec::with_capacity(bytes), Vec::with_capacity(whole));
+            let bytes = Vec::with_capacity(bytes);
+            let whole = Vec::with_capacity(whole);
             self.chunks.push_back(Chunk { first_index: event.index, bytes, whole });
             self.last_index = event.index;
         }
         let step = event.index - self.last_index;
-        (self.last_index, self.len) = (event.index, self.len + 1);
+        self.last_index = event.index;
+        self.len = self.len + 1;
         self.chunks.back_mut().expect("the last chunk has space").push(event, step);
     }
 
@@ -96,7 +98,8 @@ impl EventQueue {
 
     /// Drops the oldest event, which must exist.
     pub fn drop_front(&mut self) {
-        let (chunk, whole) = (&mut self.chunks[0], self.front.whole);
+        let chunk = &mut self.chunks[0];
+        let whole = self.front.whole;
         chunk.read(&mut self.front).expect("the queue is not empty");
         if self.front.whole > whole {
             chunk.whole[whole] = None;
@@ -158,7 +161,8 @@ impl Chunk {
         let event = match self.bytes[cursor.bytes..] {
             [WHOLE, ..] => {
                 let event = self.whole[cursor.whole].as_ref().expect("it has not been dropped");
-                (cursor.bytes, cursor.whole) = (cursor.bytes + 1, cursor.whole + 1);
+                cursor.bytes = cursor.bytes + 1;
+                cursor.whole = cursor.whole + 1;
                 Queued::from(event)
             }
             [key_length, value_length, database, step, ref rest @ ..] => {
@@ -171,7 +175,8 @@ impl Chunk {
             }
             _ => return None,
         };
-        (cursor.events, cursor.index) = (cursor.events + 1, event.index - self.first_index);
+        cursor.events = cursor.events + 1;
+        cursor.index = event.index - self.first_index;
         Some(event)
     }
 }
@@ -217,7 +222,8 @@ mod tests {
 
     fn random_event(rng: &mut Rng, index: u64) -> Event {
         let mut bytes = || Bytes::from(vec![rng.u8(..); rng.usize(..PACKED_BYTES_MAX)]);
-        let (key, string) = (bytes(), Effect::String(bytes()));
+        let key = bytes();
+        let string = Effect::String(bytes());
         let effects = [string, Effect::Deleted, Effect::Collection("list"), Effect::Gap];
         let database = Database::new(rng.i64(0..16)).expect("a database");
         Event { index, database, key, effect: effects[rng.usize(..5) % 4].clone() }
@@ -228,7 +234,9 @@ mod tests {
         let seed = fastrand::u64(..);
         println!("seed {seed}");
         let mut rng = Rng::with_seed(seed);
-        let (mut queue, mut model, mut index) = (EventQueue::default(), VecDeque::new(), 0);
+        let mut queue = EventQueue::default();
+        let mut model = VecDeque::new();
+        let mut index = 0;
         for step in 0..4000 {
             // The queue grows and drains in turn.
             if rng.u8(..10) < if step % 2000 < 800 { 9 } else { 1 } {

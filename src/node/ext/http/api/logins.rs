@@ -36,7 +36,8 @@ impl Logins {
             return accounts.anonymous_rights().cloned().ok_or_else(no_credentials);
         };
         let known = look_up(node, &accounts, &credentials);
-        let (host, now) = (ClientHost::of(call.caller.address.ip()), Instant::now());
+        let host = ClientHost::of(call.caller.address.ip());
+        let now = Instant::now();
         let mut throttle = self.throttle.lock();
         throttle.expire(now);
         let Some(rights) = known else {

@@ -66,7 +66,8 @@ pub struct Call<'a> {
 
 impl Dashboard {
     pub fn new(config: &ServerConfig, client_ip: IpAddr) -> Dashboard {
-        let (policy, console) = (Policy::of(config), Console::default());
+        let policy = Policy::of(config);
+        let console = Console::default();
         Dashboard { config: config.clone(), policy, client_ip, logins: Logins::default(), console }
     }
 

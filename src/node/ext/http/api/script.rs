@@ -31,7 +31,8 @@ impl Script {
     /// Drops blank lines and comments. The error says why `text` cannot be executed.
     pub fn parse(text: &str) -> Result<Script, String> {
         let mut script = Script { text: String::new(), commands: Vec::new() };
-        let (mut is_in_transaction, mut is_watching) = (false, false);
+        let mut is_in_transaction = false;
+        let mut is_watching = false;
         let lines = text.lines().map(|line| line.trim_start());
         for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
             if script.commands.len() == CONSOLE_COMMANDS_MAX {
@@ -48,7 +49,10 @@ impl Script {
                     return Err(WHOLE_TRANSACTION.to_owned());
                 }
                 "UNWATCH" => is_watching = false,
-                "EXEC" | "DISCARD" => (is_in_transaction, is_watching) = (false, false),
+                "EXEC" | "DISCARD" => {
+                    is_in_transaction = false;
+                    is_watching = false;
+                }
                 _ => {}
             }
             script.text.extend([line, "\n"]);
@@ -62,7 +66,8 @@ impl Script {
 
     /// The database of the last SELECT that has taken effect, according to `replies`.
     pub fn selected(&self, replies: &[Value]) -> Option<Database> {
-        let (mut selected, mut queued) = (None, None);
+        let mut selected = None;
+        let mut queued = None;
         for ([name, argument], reply) in self.commands.iter().zip(replies) {
             let database = parse_integer(argument.as_bytes()).and_then(Database::new);
             match name.as_str() {

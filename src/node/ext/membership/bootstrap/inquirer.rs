@@ -63,7 +63,8 @@ impl Inquirers {
         let (sender, results) = bounded(targets.len());
         targets.into_iter().for_each(|target| self.start(inquiry, target, sender.clone()));
         drop(sender);
-        let (mut replies, mut deadline) = (Replies::default(), Instant::now() + ROUND_TIMEOUT);
+        let mut replies = Replies::default();
+        let mut deadline = Instant::now() + ROUND_TIMEOUT;
         while let Ok((target, result)) = results.recv_deadline(deadline) {
             match result {
                 Ok((InquiryReply { answer, records }, report)) => {
@@ -87,7 +88,8 @@ impl Inquirers {
         results: Sender<(Target, Result<Decoded, String>)>,
     ) {
         let last_address = Arc::clone(self.last_addresses.entry(target.clone()).or_default());
-        let (sender, mut body) = (self.ours.clone(), to_bytes(inquiry));
+        let sender = self.ours.clone();
+        let mut body = to_bytes(inquiry);
         body.extend(self.former.iter().flat_map(to_bytes));
         let request = Request { sender, receiver: target.place, topic: Topic::Bootstrap, body };
         let security = self.security.clone();

@@ -100,7 +100,8 @@ fn open_directory(
         WhenEmpty::Bootstrap => Mode::Bootstrap,
         WhenEmpty::Join => Mode::Join,
     };
-    let (cluster, place) = (naming::configured_cluster(&config.cluster), naming::place(config.id));
+    let cluster = naming::configured_cluster(&config.cluster);
+    let place = naming::place(config.id);
     let opened = recovery::wait_for_lock(|| EmptyDirectory::open(&config.data, cluster, place))?;
     // The process that had the lock may have initialized it.
     let Some(directory) = opened else { return initialized(addresses::adopt(config)) };
@@ -126,7 +127,8 @@ impl Start {
         logger: &Logger,
         recover: impl Fn(&ServerConfig, &DataDirectory) -> Result<T, ServeError>,
     ) -> Result<(ServerConfig, DataDirectory, T), ServeError> {
-        let (stage, bound) = (progress.stage(), &self.config);
+        let stage = progress.stage();
+        let bound = &self.config;
         let mut unnamed = match self.directory {
             Directory::Unnamed(unnamed) => unnamed,
             Directory::Initialized(directory) => match recover(bound, &directory) {

@@ -81,7 +81,8 @@ pub(super) fn run(
 }
 
 fn setup(config: &ServerConfig, directory: &Unnamed) -> Setup {
-    let (place, mut blocks) = (naming::place(config.id), config.blocks());
+    let place = naming::place(config.id);
+    let mut blocks = config.blocks();
     let (mode, token, is_damaged) = match directory {
         Unnamed::Empty(directory, mode) => (*mode, directory.token(), false),
         Unnamed::Damaged(directory) => (Mode::Bootstrap, directory.token(), true),

@@ -24,12 +24,15 @@ pub fn report(node: &Node) -> String {
     let (cluster, progress) =
         node.server.read(|server| (server.cluster().clone(), server.raft().status().peers));
     for member in &mut report.members {
-        let (id, record) = (ServerId(member.id), cluster.roster().of_server(member.id));
+        let id = ServerId(member.id);
+        let record = cluster.roster().of_server(member.id);
         let in_force = node.peers.addresses(id).map(for_roster);
         // A server keeps its own old addresses until it restarts.
         let pinned = record.filter(|it| it.is_pinned).map(|it| it.addresses.clone());
         if let Some(it) = pinned.or(in_force).or(record.map(|it| it.addresses.clone())) {
-            (member.client, member.peer, member.http) = (Some(it.client), Some(it.peer), it.http);
+            member.client = Some(it.client);
+            member.peer = Some(it.peer);
+            member.http = it.http;
         }
         member.claimed =
             !cluster.roster().is_non_voter(member.id) || cluster.id_use(member.id) != IdUse::Unused;

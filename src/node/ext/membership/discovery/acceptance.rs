@@ -78,7 +78,8 @@ impl Discovery {
     }
 
     fn evidence(&self, theirs: &Identity, standing: &Standing, it: &Introduction) -> Evidence {
-        let (ours, revision) = (self.peers.identity(), self.peers.book.read().revision());
+        let ours = self.peers.identity();
+        let revision = self.peers.book.read().revision();
         self.server.read(|server| {
             let raft = server.raft();
             let is_live = |leader| leader == ours.server || raft.is_connected(leader);

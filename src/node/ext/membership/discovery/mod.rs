@@ -87,7 +87,8 @@ struct View {
 
 impl View {
     fn of(server: &Server) -> View {
-        let (raft, roster) = (server.raft(), server.roster().clone());
+        let raft = server.raft();
+        let roster = server.roster().clone();
         let directory = |id| match server.cluster().id_use(id) {
             IdUse::Directory(directory) => Some((id, directory)),
             IdUse::Unused | IdUse::UnknownDirectory => None,
@@ -164,7 +165,10 @@ impl Discovery {
         }
         let cache = self.peers.book.read().cache().clone();
         match cache.store(&self.config) {
-            Ok(()) => (*stored, *failed_at) = (cache, None),
+            Ok(()) => {
+                *stored = cache;
+                *failed_at = None;
+            }
             Err(error) => {
                 if failed_at.replace(Instant::now()).is_none() {
                     log::warn!("cannot write the address cache, and will keep trying: {error}");

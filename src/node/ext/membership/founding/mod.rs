@@ -166,8 +166,8 @@ impl Founding {
     }
 
     fn log_state(&self, server: &Server) -> LogState {
-        let (log, initial_index) =
-            (server.raft().log(), self.facts.restored_at.unwrap_or(Index::ZERO));
+        let log = server.raft().log();
+        let initial_index = self.facts.restored_at.unwrap_or(Index::ZERO);
         if log.last_index() == initial_index {
             LogState::Empty
         } else if log.base().index > initial_index || has_entry(server, is_use) {

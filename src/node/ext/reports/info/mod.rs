@@ -77,7 +77,8 @@ fn select(node: &Node, sections: &[Section], requested: &[Bytes]) -> Vec<String>
     let wants_all = names("all") || names("everything");
     let wants_default = requested.is_empty() || names("default");
     let is_wanted = |name| wants_all || names(name) || wants_default && name != "Commandstats";
-    let (status, mut lines) = (status(node), Vec::new());
+    let status = status(node);
+    let mut lines = Vec::new();
     for (name, body) in sections.iter().filter(|(name, _)| is_wanted(*name)) {
         if !lines.is_empty() {
             lines.push(String::new());

@@ -13,8 +13,12 @@ use crate::protocol::introspect::StatusReport;
 use crate::server::Server;
 
 pub fn clients(node: &Node, status: &StatusReport) -> Vec<String> {
-    let (mut connected, mut blocked, mut subscribers, mut watching) = (0, 0, 0, 0);
-    let (mut input_bytes_max, mut output_bytes_max) = (0, 0);
+    let mut connected = 0;
+    let mut blocked = 0;
+    let mut subscribers = 0;
+    let mut watching = 0;
+    let mut input_bytes_max = 0;
+    let mut output_bytes_max = 0;
     let mut tracking = 0;
     for (_, report) in client_list::reports(node) {
         tracking += usize::from(report.session.tracking.is_some());
@@ -55,7 +59,8 @@ pub fn used_and_peak_bytes(node: &Node) -> (u64, u64) {
 }
 
 pub fn memory(node: &Node) -> Vec<String> {
-    let (process, (used, peak)) = (ProcessUsage::read(), used_and_peak_bytes(node));
+    let process = ProcessUsage::read();
+    let (used, peak) = used_and_peak_bytes(node);
     let resident = process.resident_bytes.unwrap_or(used);
     let sizes = [
         ("used_memory", Some(used)),
@@ -116,7 +121,8 @@ pub fn cpu() -> Vec<String> {
 
 /// MEMORY STATS: figures of the section `memory`, under the names that Redis gives them there.
 pub fn memory_stats(node: &Node) -> Reply {
-    let ((used, peak), store) = (used_and_peak_bytes(node), node.server.read(Server::store));
+    let (used, peak) = used_and_peak_bytes(node);
+    let store = node.server.read(Server::store);
     let figures = [
         ("peak.allocated", peak),
         ("total.allocated", used),

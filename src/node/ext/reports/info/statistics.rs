@@ -82,7 +82,8 @@ pub fn latency_histograms(node: &Node, names: &[Bytes]) -> Reply {
 /// The number of calls, and how many took at most each bound. Empty buckets are left out.
 fn histogram(node: &Node, totals: &CommandTotals) -> Option<Reply> {
     let integer = |number: u64| Reply::Integer(number.cast_signed());
-    let (mut calls, mut cumulative) = (0, Vec::new());
+    let mut calls = 0;
+    let mut cumulative = Vec::new();
     for (position, bucket) in buckets(totals).iter().enumerate() {
         let count = since_reset(node, bucket);
         calls += count;
@@ -94,7 +95,8 @@ fn histogram(node: &Node, totals: &CommandTotals) -> Option<Reply> {
 }
 
 fn buckets(totals: &CommandTotals) -> Vec<Counter> {
-    let (name, counts) = (totals.name(), totals.latency.buckets.into_iter().enumerate());
+    let name = totals.name();
+    let counts = totals.latency.buckets.into_iter().enumerate();
     counts.map(|(position, count)| (format!("{name} bucket {position}"), count)).collect()
 }
 

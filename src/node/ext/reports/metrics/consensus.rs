@@ -11,7 +11,8 @@ use crate::raft::types::ServerId;
 use crate::server::Server;
 
 pub fn collect(node: &Node, out: &mut Scrape) {
-    let (status, measured) = (status(node), &node.server.measurements);
+    let status = status(node);
+    let measured = &node.server.measurements;
     role(&status, out);
     let replicas: Vec<u32> = node.server.read(|it| it.read_replicas().map(|id| id.0).collect());
     let is_replica = replicas.contains(&status.server);
@@ -20,7 +21,8 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     out.gauge("ready", "Whether /readyz succeeds.", node.readiness.check_ready().is_ok().into());
     let version = node.server.read(|server| server.cluster().version().0);
     out.gauge("cluster_version", "The cluster version in force.", version.into());
-    let (elections, changes) = (&measured.elections, &measured.leader_changes);
+    let elections = &measured.elections;
+    let changes = &measured.leader_changes;
     out.counter("elections", "Elections in which this server campaigned.", elections.load(Relaxed));
     out.counter("leader_changes", "Terms whose leader this server saw.", changes.load(Relaxed));
     let help = "Changes of the leader that no leadership transfer has caused.";

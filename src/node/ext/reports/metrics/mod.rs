@@ -55,7 +55,8 @@ pub fn encode(node: &Node, format: Format) -> String {
     disk::collect_metrics(node, &mut scrape);
     backups::metrics::collect(node, &mut scrape);
     redelivery::collect_metrics(node, &mut scrape);
-    let (mut registry, mut out) = (Registry::with_prefix("raft_server"), String::new());
+    let mut registry = Registry::with_prefix("raft_server");
+    let mut out = String::new();
     registry.register_collector(Box::new(scrape));
     let encoded = match format {
         Format::Prometheus => prometheus_text::encode(&mut out, &registry),

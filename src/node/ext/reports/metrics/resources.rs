@@ -23,7 +23,8 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     memory_pools(node, out);
     databases(node, out);
     let (store, store_max, pending, pending_bytes, level) = node.server.read(|server| {
-        let (gateway, level) = (server.gateway(), server.space().level);
+        let gateway = server.gateway();
+        let level = server.space().level;
         let store_max = gateway.options().store_bytes_max;
         (server.store(), store_max, gateway.pending_requests(), gateway.pending_bytes(), level)
     });
@@ -40,7 +41,8 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     out.gauge("store_memory_limit_bytes", "The memory at which writes are refused.", store_max);
 
     let measured = &node.server.measurements;
-    let (used, limit) = (&measured.disk_used_bytes, &measured.disk_limit_bytes);
+    let used = &measured.disk_used_bytes;
+    let limit = &measured.disk_limit_bytes;
     out.gauge("disk_used_bytes", "The size of the data directory.", used.load(Relaxed));
     let help = "The size that the quota or the free space allows the directory to reach.";
     out.gauge("disk_limit_bytes", help, limit.load(Relaxed));
@@ -121,7 +123,8 @@ fn pubsub(node: &Node, out: &mut Scrape) {
 }
 
 fn connections(node: &Node, out: &mut Scrape) {
-    let (clients, memory) = (&node.clients, &node.memory.budget);
+    let clients = &node.clients;
+    let memory = &node.memory.budget;
     out.gauge("connections", "Open client connections.", clients.count() as u64);
     let limit = clients.connections_max as u64;
     out.gauge("connections_limit", "How many client connections may be open.", limit);
@@ -137,7 +140,8 @@ fn connections(node: &Node, out: &mut Scrape) {
     ] {
         out.counter(name, help, counter.load(Relaxed));
     }
-    let (used, limit) = (memory.used_bytes() as u64, memory.limit_bytes as u64);
+    let used = memory.used_bytes() as u64;
+    let limit = memory.limit_bytes as u64;
     out.gauge("client_memory_bytes", "The memory of requests and unsent replies.", used);
     out.gauge("client_memory_limit_bytes", "The memory at which clients must wait.", limit);
     let help = "Connections that were closed to free their memory.";

@@ -116,7 +116,8 @@ mod tests {
 
     #[test]
     fn a_password_is_known_to_be_wrong_only_once_all_the_right_ones_are_known() {
-        let (cache, stored) = (PasswordCache::new(), [hash("old", 1), hash("new", 2)]);
+        let cache = PasswordCache::new();
+        let stored = [hash("old", 1), hash("new", 2)];
         let [old, new, wrong] = ["old", "new", "wrong"].map(|it| Digest::of(it.as_bytes()));
         assert!(!cache.verify(&wrong, &stored));
         assert!(cache.verify(&old, &stored));
@@ -128,7 +129,8 @@ mod tests {
 
     #[test]
     fn a_removed_password_is_refused_and_forgotten() {
-        let (cache, stored) = (PasswordCache::new(), [hash("old", 1), hash("new", 1)]);
+        let cache = PasswordCache::new();
+        let stored = [hash("old", 1), hash("new", 1)];
         assert!(cache.verify(&Digest::of(b"old"), &stored));
         assert!(!cache.verify(&Digest::of(b"old"), &stored[1..]));
         cache.retain(&Users::default());

@@ -89,7 +89,8 @@ fn warn_if_ignored(node: &Node) {
 }
 
 fn reset_if_requested(node: &Node) {
-    let (data, file) = (&node.config.data, reset::path(&node.config.data));
+    let data = &node.config.data;
+    let file = reset::path(&node.config.data);
     let file = file.display();
     let hash = match reset::read(data) {
         Ok(Some(hash)) => hash,

@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn a_flood_delays_another_requester_by_one_hash() {
-        let (queue, (sender, done)) = (HashQueue::default(), crossbeam_channel::unbounded());
+        let queue = HashQueue::default();
+        let (sender, done) = crossbeam_channel::unbounded();
         let push = |user_id| {
             let sender = sender.clone();
             queue.push(attempts(user_id), Box::new(move || sender.send(user_id).expect("open")))

@@ -82,8 +82,10 @@ mod tests {
 
     #[test]
     fn delays_grow_with_the_failures_of_one_source_and_end_after_them() {
-        let (mut throttle, now) = (LoginThrottle::default(), Instant::now());
-        let (guesser, other) = (host("192.0.2.1"), host("192.0.2.2"));
+        let mut throttle = LoginThrottle::default();
+        let now = Instant::now();
+        let guesser = host("192.0.2.1");
+        let other = host("192.0.2.2");
         let delays = (0..100).map(|_| throttle.count_failure(guesser, now).as_millis());
         assert_eq!(delays.collect::<Vec<_>>()[..9], [0, 0, 0, 0, 0, 250, 500, 1000, 1000]);
         assert_eq!(throttle.success_delay(guesser, now), DELAY_MIN);
@@ -100,7 +102,8 @@ mod tests {
 
     #[test]
     fn many_sources_take_bounded_memory_and_are_all_throttled() {
-        let (mut throttle, now) = (LoginThrottle::default(), Instant::now());
+        let mut throttle = LoginThrottle::default();
+        let now = Instant::now();
         for number in 0..100_000 {
             throttle.count_failure(ClientHost::of(Ipv4Addr::from_bits(number).into()), now);
         }

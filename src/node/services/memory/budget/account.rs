@@ -76,14 +76,16 @@ impl Account {
 
     /// Reports what the connection holds: memory of its own, and values that others may share.
     pub fn hold(&mut self, bytes: usize, shared_bytes: usize) {
-        (self.held_bytes, self.shared_bytes) = (bytes, shared_bytes);
+        self.held_bytes = bytes;
+        self.shared_bytes = shared_bytes;
         self.charge();
     }
 
     /// Reports the connection's slow memory, what it has yet to send, and whether its socket is
     /// full.
     pub fn wait_for_client(&mut self, slow_bytes: usize, unsent_bytes: usize, is_full: bool) {
-        let (Account { budget, parts, .. }, unread_bytes) = (self, slow_bytes.max(unsent_bytes));
+        let Account { budget, parts, .. } = self;
+        let unread_bytes = slow_bytes.max(unsent_bytes);
         replace_charge(&budget.slow_bytes, &mut parts.slow_bytes, slow_bytes);
         replace_charge(&budget.gauge.unread_bytes, &mut parts.unread_bytes, unread_bytes);
         replace_charge(&budget.full_sockets, &mut parts.full_sockets, is_full.into());

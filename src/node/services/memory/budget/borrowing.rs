@@ -48,7 +48,8 @@ impl ClientBudget {
 
     /// What counts against the limit: all that is not borrowed.
     pub fn counted_bytes(&self) -> usize {
-        let (used_bytes, allowed_bytes) = (self.used_bytes(), self.allowed_bytes.load(Relaxed));
+        let used_bytes = self.used_bytes();
+        let allowed_bytes = self.allowed_bytes.load(Relaxed);
         let slow_bytes = self.slow_bytes.load(Relaxed).min(used_bytes);
         used_bytes - borrowed_bytes(slow_bytes, allowed_bytes, self.limit_bytes)
     }

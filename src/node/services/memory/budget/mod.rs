@@ -106,7 +106,8 @@ impl ClientBudget {
         gauge: &Arc<Gauge>,
     ) -> Arc<ClientBudget> {
         let budget = ClientBudget::with_limit(pool.share_bytes);
-        let (enforcer, gauge) = (Some(enforcer), Arc::clone(gauge));
+        let enforcer = Some(enforcer);
+        let gauge = Arc::clone(gauge);
         Arc::new(ClientBudget { pool, is_explicit, enforcer, gauge, ..budget })
     }
 

@@ -80,7 +80,8 @@ fn pipelines_that_queue_again_do_not_bury_a_new_request() {
 #[test]
 fn a_value_is_charged_once_for_all_replies() {
     let (budget, []) = accounts(16 * MIB);
-    let (value, equal) = (Bytes::from(vec![0; MIB]), Bytes::from(vec![0; MIB]));
+    let value = Bytes::from(vec![0; MIB]);
+    let equal = Bytes::from(vec![0; MIB]);
     let [first, second, third] = [&value, &value.clone(), &equal].map(|it| budget.charge_value(it));
     assert_eq!(budget.used_bytes(), 2 * MIB);
     drop((first, third));

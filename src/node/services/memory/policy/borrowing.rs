@@ -62,7 +62,8 @@ impl Borrowing {
         NonResident { socket_bytes, unallocated_bytes }: NonResident,
         rule: impl Fn(usize, isize) -> usize,
     ) -> usize {
-        let (share_bytes, used_bytes) = (memory.share(Pool::Clients), memory.client_bytes);
+        let share_bytes = memory.share(Pool::Clients);
+        let used_bytes = memory.client_bytes;
         // After a large peak, a recall can remain unmet although the connections hold little,
         // because their remaining replies keep the pages of the freed replies resident. Only an
         // entry's share is worth evicting them for. A large request recalls more as a margin, which

@@ -237,8 +237,10 @@ fn pipelines_are_deadlocked_only_if_they_are_why_memory_is_used_up() {
 
 #[test]
 fn a_stalled_client_is_evicted_only_if_that_helps_others_that_lack_memory() {
-    let (worker, small, spare, full) =
-        (stall(4000, 3000), stall(100, 3000), load(60, 200, 5), load(32, 32, 1));
+    let worker = stall(4000, 3000);
+    let small = stall(100, 3000);
+    let spare = load(60, 200, 5);
+    let full = load(32, 32, 1);
     let by_setting = |kib: usize| Stall { slow_bytes: kib << 10, has_overdraft: true, ..worker };
     let recalled = |load| ClientLoad { is_recalled: true, ..load };
     let repeating =
@@ -374,7 +376,8 @@ fn growth_is_refused_only_while_fragmentation_keeps_memory_short() {
         ("the pools hold the memory", used(235), 20, [3000, 0], false),
         ("enough is free", used(200), 150, [3000, 0], false),
     ] {
-        let (now, counts) = (Instant::now(), pool_counts(uncounted_mib, 0));
+        let now = Instant::now();
+        let counts = pool_counts(uncounted_mib, 0);
         let mut state = after_pass(uncounted_mib, now);
         state.observe(&memory, counts, now);
         state.end_pass(now..now + ms(pass_ms), Duration::ZERO);

@@ -102,7 +102,8 @@ struct LargeStep {
 
 /// Runs a read that has been taken from this level, until it is answered or queued again.
 pub(super) fn run(node: &Arc<Node>, level: usize, read: Read) {
-    let (reads, client) = (&node.memory.slow_reads, &Arc::clone(&read.client));
+    let reads = &node.memory.slow_reads;
+    let client = &Arc::clone(&read.client);
     reads.start_bytes.lock().get_or_insert_with(|| unexplained_bytes(node, &reads.gauge.measure()));
     if clock::since(read.queued_at) > LONG_WAIT {
         reads.limit.report_full();
@@ -144,7 +145,8 @@ fn processor_time() -> Duration {
 
 impl Attempt {
     fn run_with_restarts(self: &Rc<Self>, read: &Read) -> Result<Reply, Stop> {
-        let (node, gauge) = (&self.node, &self.node.memory.gauge);
+        let node = &self.node;
+        let gauge = &self.node.memory.gauge;
         for restarts in 0..=RESTARTS_MAX {
             // A read that keeps failing may need much more than it has got so far.
             let wanted_bytes = match restarts {
@@ -170,7 +172,8 @@ impl Attempt {
 
     /// Waits until this read is the only large one. Returns what it had been charged.
     fn prepare_restart(&self) -> u64 {
-        let (memory, wanted_bytes) = (&self.node.memory, self.release());
+        let memory = &self.node.memory;
+        let wanted_bytes = self.release();
         let has_others = || memory.slow_reads.charged_bytes() > self.floor_bytes();
         memory.slow_reads.limit.report_full();
         pressure::wait_while(&self.node, || !self.take_overdraft() || has_others());
@@ -180,7 +183,8 @@ impl Attempt {
     }
 
     fn check(&self, visits: usize) -> Result<(), Stop> {
-        let (reads, progress) = (&self.node.memory.slow_reads, &self.progress);
+        let reads = &self.node.memory.slow_reads;
+        let progress = &self.progress;
         progress.next_check.set(visits + VISITS_PER_CHECK);
         if let Some(LargeStep { end_bytes, later_bytes }) = progress.large_step.get() {
             self.reserve(later_bytes + end_bytes.saturating_sub(touched_bytes()));
@@ -217,7 +221,8 @@ impl Attempt {
     }
 
     fn grow(&self, bytes: usize, later_bytes: usize) -> Result<(), Stop> {
-        let (reads, gauge) = (&self.node.memory.slow_reads, &self.node.memory.gauge);
+        let reads = &self.node.memory.slow_reads;
+        let gauge = &self.node.memory.gauge;
         let Progress { charged_bytes, large_step, next_check, .. } = &self.progress;
         self.check(bytes / BYTES_PER_VISIT)?;
         next_check.set(0);
@@ -271,7 +276,8 @@ impl Attempt {
 
     /// Returns what was charged.
     fn release(&self) -> u64 {
-        let (memory, bytes) = (&self.node.memory, self.progress.charged_bytes.take());
+        let memory = &self.node.memory;
+        let bytes = self.progress.charged_bytes.take();
         if bytes > self.floor_bytes() {
             mimalloc::collect(true);
         }

@@ -74,7 +74,8 @@ impl SlowReads {
         let per_level = setup.plan.size(Pool::SlowReads) / BYTES_PER_THREAD;
         let count = LEVELS * per_level.clamp(1, THREADS_PER_LEVEL_MAX);
         let thread = |number| setup.threads.lazy(&format!("slow-read-{number}"), run);
-        let (threads, limit) = ((1..=count).map(thread).collect(), setup.limit(Pool::SlowReads));
+        let threads = (1..=count).map(thread).collect();
+        let limit = setup.limit(Pool::SlowReads);
         let floor_bytes = setup.plan.size(Pool::SlowReads).max(count * BYTES_PER_THREAD) as u64;
         SlowReads { threads, gauge, limit, floor_bytes, ..SlowReads::default() }
     }
@@ -109,7 +110,8 @@ impl SlowReads {
     fn queue_next_read(&self, client: &Arc<Client>) {
         match client.with_connection(Connection::next_slow_read) {
             Some(query) => {
-                let (client, queued_at) = (Arc::clone(client), clock::now());
+                let client = Arc::clone(client);
+                let queued_at = clock::now();
                 self.queue(0, Read { client, query, queued_at, times_given_way: 0 });
             }
             None => _ = self.gauge.slow_reads.fetch_sub(1, Relaxed),
@@ -164,7 +166,8 @@ pub(super) fn view_bytes(node: &Node, memory: &Measured) -> u64 {
 }
 
 fn unexplained_bytes(node: &Node, memory: &Measured) -> u64 {
-    let (gauge, store_bytes) = (&node.memory.gauge, node.server.read(|it| it.store_memory_bytes()));
+    let gauge = &node.memory.gauge;
+    let store_bytes = node.server.read(|it| it.store_memory_bytes());
     let explained_bytes = store_bytes + memory.client_bytes + gauge.snapshots.grown_bytes(gauge);
     memory.used_bytes.saturating_sub(explained_bytes)
 }

@@ -9,7 +9,8 @@ use crate::protocol::SlowLogSettings;
 
 /// SLOWLOG GET
 pub fn entries(node: &Node, count: usize) -> Reply {
-    let (mut replies, mut bytes) = (Vec::new(), 0);
+    let mut replies = Vec::new();
+    let mut bytes = 0;
     let newest =
         Vec::from_iter(node.stats.slow_log.entries.lock().kept.iter().take(count).cloned());
     for (id, entry) in newest {

@@ -62,7 +62,8 @@ impl SlowLog {
     /// Adds a request that has just been answered.
     pub fn push(&self, latency: Duration, arguments: Vec<Bytes>, client: (SocketAddr, &[u8])) {
         let unix_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let (client_address, client_name) = (client.0, client.1.into());
+        let client_address = client.0;
+        let client_name = client.1.into();
         let entry = SlowEntry { unix_s, latency, arguments, client_address, client_name };
         let Entries { kept, next_id } = &mut *self.entries.lock();
         kept.push_front((*next_id, Arc::new(entry)));

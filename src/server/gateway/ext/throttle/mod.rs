@@ -108,7 +108,8 @@ impl Window {
         if elapsed_us >= SLOW_US {
             self.proven = 0;
         } else if self.in_flight >= self.proven || now - self.proven_at > WINDOW_MEMORY_TICKS / 2 {
-            (self.proven, self.proven_at) = (self.in_flight, now);
+            self.proven = self.in_flight;
+            self.proven_at = now;
         }
     }
 }

@@ -32,7 +32,8 @@ impl Leader {
     fn submit(&mut self, client: u64, action: Action) {
         let proposal = Proposal::Single(Statement { database: Database::FIRST, action });
         self.last_slot += 1;
-        let (client, slot) = (ClientId(client), Slot(self.last_slot));
+        let client = ClientId(client);
+        let slot = Slot(self.last_slot);
         self.gateway.submit_request(client, slot, Request::write(&proposal, 0));
         self.append();
     }
@@ -210,7 +211,9 @@ fn a_write_that_ends_as_unknown_frees_its_lane() {
 fn servers_with_slow_writes_take_turns() {
     const SCRIPT_US: u64 = 2 * SECOND;
     let mut servers = [1, 2, 3].map(|id| Leader::with_id(ServerId(id)));
-    let (mut log, mut senders, mut busy_ticks) = (VecDeque::new(), Vec::new(), 0);
+    let mut log = VecDeque::new();
+    let mut senders = Vec::new();
+    let mut busy_ticks = 0;
     for tick in 0..ticks(60 * SECOND) {
         for server in &mut servers {
             if server.gateway.pending_requests() == 0 {

@@ -127,7 +127,8 @@ impl ReferenceModel {
                 Ok(self.store(target, Value::Set(result.into())))
             }
             ("ZUNIONSTORE", [target, _two, one, other, _aggregate, _max]) => {
-                let (one, other) = (self.current().scored(one)?, self.current().scored(other)?);
+                let one = self.current().scored(one)?;
+                let other = self.current().scored(other)?;
                 Ok(self.store(target, Value::SortedSet(sorted_set::union(one, other).into())))
             }
             (name, arguments) if name.starts_with('B') => self.pop_first(name, arguments),

@@ -34,7 +34,8 @@ impl Channels {
 
     /// SUBSCRIPTIONS. A server's restart ends its subscriptions.
     pub(super) fn update(&mut self, words: &[Bytes], seen: &Reply) -> Reply {
-        let (incarnation, server) = (number(&words[1]), self.servers.entry(words[0].clone()));
+        let incarnation = number(&words[1]);
+        let server = self.servers.entry(words[0].clone());
         let server = server.or_default();
         if incarnation < server.incarnation {
             return error_like("ERR the server has restarted", seen);

@@ -45,7 +45,8 @@ impl Now<'_> {
 impl ReferenceModel {
     /// Deletes the fields whose deadlines the last entry has reached.
     pub(super) fn expire_fields(&mut self) {
-        let (index, mut written) = (self.index(), Vec::new());
+        let index = self.index();
+        let mut written = Vec::new();
         let is_due = |it: &Field| it.due.is_some_and(|due| self.timeline.ms_until(due, index) <= 0);
         for view in self.databases.keys().map(|database| self.view(*database, index)) {
             for key in view.all_keys() {
@@ -125,7 +126,8 @@ pub(super) fn write(hash: &mut Hash, name: &str, arguments: &[Bytes], now: Now) 
             let Some(old) = hash.get(field).map_or(Some(0), |it| parse(&it.value)) else {
                 return (Reply::error("ERR hash value is not an integer"), false);
             };
-            let (sum, due) = (old + number(delta), hash.get(field).and_then(|it| it.due));
+            let sum = old + number(delta);
+            let due = hash.get(field).and_then(|it| it.due);
             hash.insert(field.clone(), Field { value: sum.to_string().into(), due });
             (Reply::Integer(sum), true)
         }
@@ -163,10 +165,12 @@ fn write_deadlines(
         }
         return (flag(true), true);
     }
-    let (mut replies, mut is_written) = (Vec::new(), false);
+    let mut replies = Vec::new();
+    let mut is_written = false;
     let ms_until = |due: Option<Due>| due.map_or(i128::MAX, |due| now.ms_until(due));
     for field in words {
-        let (value, old) = (value_of(hash, field), hash.get(field).map(|it| it.due));
+        let value = value_of(hash, field);
+        let old = hash.get(field).map(|it| it.due);
         let changes = old.is_some_and(|old| match new {
             None => old.is_some() && (name == "HPERSIST" || has("PERSIST")),
             _ if has("NX") => old.is_none(),

@@ -89,7 +89,8 @@ impl ReferenceModel {
         let Some(record) = self.get(key) else { return flag(false) };
         let due = self.time(deadline);
         let ms_until = |due| self.timeline.ms_until(due, self.index());
-        let (new_ms, old_ms) = (ms_until(due), record.due.map(ms_until));
+        let new_ms = ms_until(due);
+        let old_ms = record.due.map(ms_until);
         let holds = match condition {
             ExpireCondition::Always => true,
             ExpireCondition::IfNone => old_ms.is_none(),

@@ -25,7 +25,8 @@ impl<'a> View<'a> {
 
     /// When the key expires. `None` also before the time of day is first set.
     pub(in crate::sim::check::history) fn deadline_in_log_time(self, key: &Bytes) -> Option<i128> {
-        let (timeline, index) = (&self.model.timeline, self.index);
+        let timeline = &self.model.timeline;
+        let index = self.index;
         let due = self.get(key)?.due.filter(|_| timeline.has_time_of_day(index))?;
         Some(timeline.log_ms(index) + timeline.ms_until(due, index))
     }
@@ -36,7 +37,8 @@ impl<'a> View<'a> {
         key: &Bytes,
         read: &Action,
     ) -> Option<i128> {
-        let (timeline, index) = (&self.model.timeline, self.index);
+        let timeline = &self.model.timeline;
+        let index = self.index;
         const NAMING_FIELDS: [&str; 6] =
             ["HGET", "HMGET", "HTTL", "HPTTL", "HEXPIRETIME", "HPEXPIRETIME"];
         let is_read = |name: &Bytes| match read {
@@ -154,7 +156,8 @@ impl<'a> View<'a> {
     }
 
     fn time_to_live(self, key: &Bytes, format: DeadlineFormat) -> Reply {
-        let (timeline, index) = (&self.model.timeline, self.index);
+        let timeline = &self.model.timeline;
+        let index = self.index;
         let Some(record) = self.get(key) else { return Reply::Integer(-2) };
         let Some(due) = record.due else { return Reply::Integer(-1) };
         let has_offset = timeline.has_time_of_day(record.version);

@@ -81,7 +81,8 @@ impl ReferenceModel {
             return Reply::Ok;
         }
         let pops: Vec<Held> = self.held.extract_if(.., |it| ids.contains(&it.id)).collect();
-        let (mut returned, mut dropped) = (0, 0);
+        let mut returned = 0;
+        let mut dropped = 0;
         for pop in pops.iter().rev() {
             *(if self.undo(pop) { &mut returned } else { &mut dropped }) += pop.element_count();
         }

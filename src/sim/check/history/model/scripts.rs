@@ -118,7 +118,8 @@ impl ReferenceModel {
     fn stamp(&mut self, key: &Bytes, seen: &Reply) -> Reply {
         let number = if let Reply::Integer(it @ 1..=1000) = item(seen, 0) { *it } else { 1 };
         let unix_ms = self.current().unix_ms();
-        let (seconds, micros) = (unix_ms / 1_000, unix_ms % 1_000 * 1_000);
+        let seconds = unix_ms / 1_000;
+        let micros = unix_ms % 1_000 * 1_000;
         let is_seen = |it: &_| *item(seen, 2) == Reply::Value(format!("{it}").into());
         let micros = (micros..micros + 1_000).find(is_seen).unwrap_or(micros);
         self.touch(key, Some((Value::String(format!("{number}@{seconds}").into()), None)));

@@ -65,9 +65,11 @@ pub(super) fn union(mut one: SortedSet, other: SortedSet) -> SortedSet {
 
 fn add(set: &mut SortedSet, arguments: &[Bytes]) -> Written {
     let (condition, pairs) = arguments.split_at(arguments.len() % 2);
-    let (before, mut is_written) = (set.len(), false);
+    let before = set.len();
+    let mut is_written = false;
     for pair in pairs.chunks(2) {
-        let (score, old) = (number(&pair[0]), set.get(&pair[1]).copied());
+        let score = number(&pair[0]);
+        let old = set.get(&pair[1]).copied();
         let holds = match condition.first().map(|word| &word[..]) {
             Some(b"NX") => old.is_none(),
             Some(b"XX") => old.is_some(),

@@ -165,7 +165,9 @@ impl Group {
 
     /// Takes over the entries that have been idle long enough, and drops the deleted ones.
     fn claim(&mut self, visit: &Visit, idle_ms_min: i128) -> Written {
-        let (mut claimed, mut deleted, mut next) = (Vec::new(), Vec::new(), (0, 0));
+        let mut claimed = Vec::new();
+        let mut deleted = Vec::new();
+        let mut next = (0, 0);
         for (examined, (id, pending)) in self.pending.clone().into_iter().enumerate() {
             let is_complete = claimed.len() + deleted.len() == visit.count;
             if is_complete || examined == visit.count * EXAMINED_PER_CLAIM {

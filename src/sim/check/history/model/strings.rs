@@ -96,7 +96,8 @@ impl ReferenceModel {
             return count(whole.len());
         }
         let size = |number| usize::try_from(number).unwrap_or(usize::MAX);
-        let (start, bytes_max) = (offset.map_or(whole.len(), size), size(max));
+        let start = offset.map_or(whole.len(), size);
+        let bytes_max = size(max);
         whole.resize(whole.len().max(start + value.len()), 0);
         whole[start..][..value.len()].copy_from_slice(value);
         if whole.len() > bytes_max {

@@ -72,7 +72,8 @@ impl Decoder<'_> {
             other => return Err(self.unexpected("value", &other)),
         };
         if self.stack.len() == self.depth_max {
-            let (depth, at) = (self.depth_max + 1, self.tokens.column());
+            let depth = self.depth_max + 1;
+            let at = self.tokens.column();
             let text = format!("Found too many nested data structures ({depth}) at character {at}");
             return Err(self.call.fail(text));
         }
@@ -127,7 +128,8 @@ impl Decoder<'_> {
     }
 
     fn unexpected(&self, expected: &str, found: &Token) -> Error {
-        let (found, column) = (found.name(), self.tokens.column());
+        let found = found.name();
+        let column = self.tokens.column();
         self.call.fail(format!("Expected {expected} but found {found} at character {column}"))
     }
 }

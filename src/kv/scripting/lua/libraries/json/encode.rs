@@ -68,10 +68,12 @@ impl<'a> Encoder<'a> {
 
     /// Zero if the table is to be written as an object. As in Redis, an index must fit a C `int`.
     fn array_length(&self, table: &Table) -> Result<i64> {
-        let (mut count, mut greatest) = (0, 0);
+        let mut count = 0;
+        let mut greatest = 0;
         for entry in cost::entries(self.call.lua, table)? {
             let Value::Integer(key @ 1..=INT_MAX) = entry?.0 else { return Ok(0) };
-            (count, greatest) = (count + 1, greatest.max(key));
+            count = count + 1;
+            greatest = greatest.max(key);
         }
         let Settings { sparse_ratio, sparse_safe, convert_sparse, .. } = self.settings;
         if sparse_ratio == 0 || greatest <= sparse_safe.max(count * sparse_ratio) {
@@ -167,7 +169,8 @@ impl<'a> Encoder<'a> {
                 0x0c => self.output.push(b"\\f"),
                 b'\r' => self.output.push(b"\\r"),
                 byte => {
-                    let (high, low) = (HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 0xf)]);
+                    let high = HEX[usize::from(byte >> 4)];
+                    let low = HEX[usize::from(byte & 0xf)];
                     self.output.push(&[b'\\', b'u', b'0', b'0', high, low])
                 }
             }?;

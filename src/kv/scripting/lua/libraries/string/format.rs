@@ -134,7 +134,8 @@ impl<'a> Directive<'a> {
     }
 
     fn integer(&self, number: f64, output: &mut Buffer<'_>) -> Result<()> {
-        let (signed, unsigned) = (numbers::to_signed(number), numbers::to_unsigned(number));
+        let signed = numbers::to_signed(number);
+        let unsigned = numbers::to_unsigned(number);
         let is_marked = self.has(b'#') && unsigned != 0;
         let (prefix, digits) = match self.conversion {
             b'o' => ("", format!("{unsigned:o}")),
@@ -154,7 +155,8 @@ impl<'a> Directive<'a> {
     }
 
     fn float(&self, number: f64, output: &mut Buffer<'_>) -> Result<()> {
-        let (magnitude, precision) = (number.abs(), self.precision.unwrap_or(6));
+        let magnitude = number.abs();
+        let precision = self.precision.unwrap_or(6);
         let mut body = match (numbers::non_finite(magnitude), self.conversion) {
             (Some(name), _) => name.to_owned(),
             (None, b'f') => format!("{magnitude:.precision$}"),

@@ -150,7 +150,8 @@ impl<'a> Matcher<'a> {
                 },
             };
             let Some(end) = end else { return Ok(None) };
-            (at, pattern) = (end, rest);
+            at = end;
+            pattern = rest;
         }
     }
 

@@ -43,7 +43,8 @@ fn start(call: &Arguments<'_>, length: usize) -> Result<usize> {
 }
 
 pub(super) fn find(call: &Arguments<'_>) -> Result<Vec<Value>> {
-    let (subject, text) = (call.string(1)?, call.string(2)?);
+    let subject = call.string(1)?;
+    let text = call.string(2)?;
     let from = start(call, subject.len())?;
     meter::charge(call.lua, cost::scan(text.len()))?;
     let pattern = until_zero(call.lua, &text)?;
@@ -69,7 +70,8 @@ pub(super) fn find(call: &Arguments<'_>) -> Result<Vec<Value>> {
 }
 
 pub(super) fn first_match(call: &Arguments<'_>) -> Result<Vec<Value>> {
-    let (subject, pattern) = (call.string(1)?, call.string(2)?);
+    let subject = call.string(1)?;
+    let pattern = call.string(2)?;
     let (pattern, is_anchored) = strip_anchor(until_zero(call.lua, &pattern)?);
     let mut matcher = Matcher::new(call, &subject);
     match matcher.search(pattern, start(call, subject.len())?, is_anchored)? {
@@ -90,7 +92,8 @@ fn subject_and_pattern(call: &Arguments<'_>) -> Result<Vec<Value>> {
 
 /// How many matches `gsub` replaces at most.
 fn count_max(call: &Arguments<'_>) -> Result<i64> {
-    let (subject, pattern) = (call.string(1)?, call.string(2)?);
+    let subject = call.string(1)?;
+    let pattern = call.string(2)?;
     let count = call.int_or(4, subject.len() as i64 + 1)?;
     Ok(if pattern.starts_with(b"^") { count.min(1) } else { count })
 }
@@ -110,7 +113,8 @@ fn next_match(call: &Arguments<'_>) -> Result<Vec<Value>> {
     if let Some(Value::Table(replacements)) = call.get(4) {
         meter::count_lookup(call.lua, replacements.clone(), 1)?;
     }
-    let (subject, pattern) = (call.string(1)?, call.string(2)?);
+    let subject = call.string(1)?;
+    let pattern = call.string(2)?;
     let pattern = until_zero(call.lua, &pattern)?;
     let (pattern, is_anchored) =
         if call.is_true(4) { strip_anchor(pattern) } else { (pattern, false) };
@@ -128,19 +132,24 @@ fn next_match(call: &Arguments<'_>) -> Result<Vec<Value>> {
 /// `gsub` with a string as the replacement.
 fn substitute(call: &Arguments<'_>) -> Result<Vec<Value>> {
     let count_max = count_max(call)?;
-    let (subject, pattern) = (call.string(1)?, call.string(2)?);
+    let subject = call.string(1)?;
+    let pattern = call.string(2)?;
     let template = call.string(3).map_err(|_| call.bad(3, "string/function/table expected"))?;
     let (pattern, is_anchored) = strip_anchor(until_zero(call.lua, &pattern)?);
     let mut matcher = Matcher::new(call, &subject);
     let mut output = Buffer::new(call.lua);
-    let (mut copied, mut from, mut count) = (0, 0, 0);
+    let mut copied = 0;
+    let mut from = 0;
+    let mut count = 0;
     while count < count_max
         && let Some(found) = matcher.search(pattern, from, is_anchored)?
     {
         meter::charge(call.lua, 4 + 2 * template.len() as u64)?;
         output.push(&subject[copied..found.start])?;
         expand(&mut output, &template, &matcher, &subject, &found)?;
-        (copied, from, count) = (found.end, found.end.max(found.start + 1), count + 1);
+        copied = found.end;
+        from = found.end.max(found.start + 1);
+        count = count + 1;
     }
     output.push(&subject[copied..])?;
     Ok(vec![output.finish()?, Value::Number(count as f64)])

@@ -75,7 +75,8 @@ fn nesting_ends_with_an_error_on_a_small_stack() {
             let found = result(&format!("{raise} {script}"));
             assert!(found.starts_with("-ERR") && found.contains(error), "{script}: {found}");
         }
-        let (open, close) = ("[".repeat(LUA_RESULT_DEPTH_MAX), "]".repeat(LUA_RESULT_DEPTH_MAX));
+        let open = "[".repeat(LUA_RESULT_DEPTH_MAX);
+        let close = "]".repeat(LUA_RESULT_DEPTH_MAX);
         let cycle = result("local t = {} t[1] = t return t");
         assert_eq!(cycle, format!("{open}-ERR reached lua stack limit{close}"));
     };

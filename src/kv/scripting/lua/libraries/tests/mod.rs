@@ -22,7 +22,8 @@ impl Recorder {
 
     fn run_within(&mut self, mut steps: u64, text: &str) -> Result<RespValue, Limit> {
         let digest = &sha1_smol::Sha1::from(text).digest().bytes();
-        let (text, conversions) = (text.as_bytes(), Conversions::Portable);
+        let text = text.as_bytes();
+        let conversions = Conversions::Portable;
         let invocation = Invocation {
             program: crate::kv::scripting::lua::Program::Script { digest, text },
             keys: &[],

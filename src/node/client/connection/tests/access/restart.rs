@@ -11,7 +11,8 @@ fn hash_of(password: &str, salt: u8) -> PasswordHash {
 
 /// Its file has the password `secret`. The connection has used it, and its next slot is 1.
 fn with_password_file(is_confirmed: bool) -> (Server, Driver) {
-    let (password, hash) = (Digest::of(b"secret"), hash_of("secret", 1));
+    let password = Digest::of(b"secret");
+    let hash = hash_of("secret", 1);
     let server = Server::restarted(Users::default(), PasswordFile::Read { password, hash });
     let mut driver = server.connect();
     driver.receive("AUTH secret\n");
