@@ -143,11 +143,15 @@ impl FromIterator<(u32, MemberBudget)> for MemberBudgets {
 impl fmt::Display for MemberBudgets {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "entry budget {}", self.smallest().unwrap_or_default())?;
-        self.0.iter().try_for_each(|(server, it)| match (it.incarnation, it.limits) {
+        self.0.iter().try_for_each(|(server, record)| match (record.incarnation, record.limits) {
             (0, _) => write!(out, "; n{server} has not reported"),
-            (_, None) => write!(out, "; n{server} allows {}", it.budget),
+            (_, None) => write!(out, "; n{server} allows {}", record.budget),
             (_, Some(StateLimits { store_bytes, .. })) => {
-                write!(out, "; n{server} allows {}, and a store of {store_bytes} bytes", it.budget)
+                write!(
+                    out,
+                    "; n{server} allows {}, and a store of {store_bytes} bytes",
+                    record.budget
+                )
             }
         })
     }

@@ -98,9 +98,11 @@ impl StateMachine {
             let mut execution = Execution::new(entry, &self.databases);
             let mut scripting =
                 Scripting::new(&self.users, revision, &mut self.script_log, entry.version);
-            execution.within_store_limit(&mut self.databases, entry, |it, databases, entry| {
-                scripting.run(it, databases, entry, statement)
-            })
+            execution.within_store_limit(
+                &mut self.databases,
+                entry,
+                |execution, databases, entry| scripting.run(execution, databases, entry, statement),
+            )
         } else {
             self.execute_statement(entry, statement)
         };

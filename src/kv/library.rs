@@ -53,8 +53,10 @@ impl FunctionFlags {
 
 impl Library {
     pub(super) fn bytes(&self) -> usize {
-        let of_function = |it: &FunctionInfo| {
-            OVERHEAD_BYTES + 2 * it.name.len() + it.description.as_ref().map_or(0, |it| it.len())
+        let of_function = |function: &FunctionInfo| {
+            OVERHEAD_BYTES
+                + 2 * function.name.len()
+                + function.description.as_ref().map_or(0, |it| it.len())
         };
         let functions: usize = self.functions.iter().map(of_function).sum();
         OVERHEAD_BYTES + self.name.len() + self.text.len() + functions

@@ -78,8 +78,9 @@ pub fn check_unused(report: &MembersReport, place: u32, new: &Addresses) -> Resu
                 || other.rsplit(':').next() == address.rsplit(':').next()
                     && resolve(other).iter().any(|it| resolved.contains(it))
         };
-        let has_it = |it: &&MemberReport| {
-            it.place != place && [&it.client, &it.peer, &it.http].into_iter().flatten().any(is_same)
+        let has_it = |member: &&MemberReport| {
+            member.place != place
+                && [&member.client, &member.peer, &member.http].into_iter().flatten().any(is_same)
         };
         if let Some(owner) = report.members.iter().find(has_it) {
             return Err(format!("the address {address} belongs to n{}", owner.id));

@@ -91,13 +91,13 @@ impl KeySet {
         let mut next = HashMap::<u128, Occurrence>::default();
         for partition in 0..PARTITIONS {
             next.clear();
-            other.read(partition, |it, _| {
-                next.insert(it.fingerprint, Occurrence::InBoth);
+            other.read(partition, |record, _| {
+                next.insert(record.fingerprint, Occurrence::InBoth);
                 Ok(())
             })?;
-            self.read(partition, |it, key| {
-                let occurrence = next.insert(it.fingerprint, Occurrence::Repeated);
-                visit(it.database, key, occurrence.unwrap_or(Occurrence::OnlyHere))
+            self.read(partition, |record, key| {
+                let occurrence = next.insert(record.fingerprint, Occurrence::Repeated);
+                visit(record.database, key, occurrence.unwrap_or(Occurrence::OnlyHere))
             })?;
         }
         Ok(())

@@ -74,12 +74,12 @@ pub fn run(
     files::create_parents(&config.data)?;
     let mut replacement = begin().map_err(failure)?;
     // The suffix of a single voter is random, so an earlier attempt has chosen another.
-    let is_same = |it: &Identity| {
-        let has_id = it.cluster_id == expected.cluster_id || is_alone && !is_named;
+    let is_same = |identity: &Identity| {
+        let has_id = identity.cluster_id == expected.cluster_id || is_alone && !is_named;
         let is_from_source = |hash| is_unique || hash == source.header.state_hash;
-        (it.server_id, &it.membership) == (expected.server_id, &expected.membership)
+        (identity.server_id, &identity.membership) == (expected.server_id, &expected.membership)
             && has_id
-            && it.restored.as_ref().is_some_and(|origin| is_from_source(origin.state_hash))
+            && identity.restored.as_ref().is_some_and(|origin| is_from_source(origin.state_hash))
     };
     if let Some(earlier) = replacement.unused_identity().filter(is_same) {
         let data = config.data.display();

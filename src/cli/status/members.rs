@@ -50,9 +50,9 @@ pub fn survey(file: &ClusterConfig, connector: &Connector) -> Survey {
 /// The id and the client address of each member, according to the best informed server.
 fn members(file: &ClusterConfig, probes: &[Probe]) -> Vec<(u32, String)> {
     let informed = statuses(probes).filter(|it| it.report.votes || it.is_read_replica());
-    let best = informed.max_by_key(|it| {
-        let is_ours = naming::configured_cluster(&it.report.cluster) == file.cluster.id;
-        (is_ours, it.is_serving_leader(), it.report.commit)
+    let best = informed.max_by_key(|answer| {
+        let is_ours = naming::configured_cluster(&answer.report.cluster) == file.cluster.id;
+        (is_ours, answer.is_serving_leader(), answer.report.commit)
     });
     let Some(best) = best else { return Vec::new() };
     let mut ids: BTreeSet<u32> = best.members().members.iter().map(|member| member.id).collect();

@@ -61,9 +61,9 @@ impl Readiness {
         if self.scope.is_whole_cluster(&given, &voters) {
             let spare = Probe::of_all(&voters.addresses_to_ask(&given), connector);
             let needed = leader.map(|leader| self.needed_index(leader.commit, now));
-            let is_ready = |it: &Probe| {
-                let lag = leader.zip(needed).map(|(leader, needed)| compare(it, leader, needed));
-                voters.is_ours(it) && check_alone(it).and(lag.unwrap_or(Ok(()))).is_ok()
+            let is_ready = |probe: &Probe| {
+                let lag = leader.zip(needed).map(|(leader, needed)| compare(probe, leader, needed));
+                voters.is_ours(probe) && check_alone(probe).and(lag.unwrap_or(Ok(()))).is_ok()
             };
             let spare: Vec<Probe> = spare.into_iter().filter(is_ready).collect();
             let ready = given.iter().chain(&spare);

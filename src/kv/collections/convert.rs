@@ -54,16 +54,16 @@ fn stream(stream: &Stream) -> rdb::Stream {
 }
 
 fn group(name: &[u8], group: &Group) -> rdb::Group {
-    let consumer = |it: &Consumer| rdb::Consumer {
-        name: it.name.to_vec(),
-        seen_ms: it.seen_ms,
-        active_ms: it.active_ms,
+    let consumer = |consumer: &Consumer| rdb::Consumer {
+        name: consumer.name.to_vec(),
+        seen_ms: consumer.seen_ms,
+        active_ms: consumer.active_ms,
     };
-    let pending = group.pending_in(StreamId::ALL, None).map(|(at, it)| rdb::Pending {
+    let pending = group.pending_in(StreamId::ALL, None).map(|(at, pending)| rdb::Pending {
         id: id(at),
-        consumer: it.consumer.to_vec(),
-        delivered_ms: it.delivery.at_ms,
-        deliveries: counter(it.delivery.count),
+        consumer: pending.consumer.to_vec(),
+        delivered_ms: pending.delivery.at_ms,
+        deliveries: counter(pending.delivery.count),
     });
     rdb::Group {
         name: name.to_vec(),

@@ -139,8 +139,8 @@ impl<'a> Fields<'a> {
 
     #[inline]
     pub(in crate::kv) fn has_expired(self, field: &[u8]) -> bool {
-        let is_due = |(it, clock): (&ExpiringHash, Clock)| {
-            it.deadline(field).is_some_and(|deadline| clock.has_reached(deadline))
+        let is_due = |(hash, clock): (&ExpiringHash, Clock)| {
+            hash.deadline(field).is_some_and(|deadline| clock.has_reached(deadline))
         };
         self.expired > 0 && self.expiring.is_some_and(is_due)
     }

@@ -191,9 +191,9 @@ impl Growth {
         let argument_bytes = arguments.len() as u64 * MEMORY_ARGUMENT_BYTES;
         let more_bytes = if spec.has(Flag::WritesAtOffset) {
             // Any number may be an offset: in bits or, after `#`, in fields of up to 8 bytes.
-            let offsets = arguments[1..].iter().map(|it| match it.strip_prefix(b"#") {
+            let offsets = arguments[1..].iter().map(|argument| match argument.strip_prefix(b"#") {
                 Some(fields) => parse_integer(fields).unwrap_or(0).saturating_mul(8),
-                None => parse_integer(it).unwrap_or(0) / 8,
+                None => parse_integer(argument).unwrap_or(0) / 8,
             });
             offsets.max().unwrap_or(0).max(0).unsigned_abs().min(call.value_bytes_max)
         } else if spec.has(Flag::AddsLittle) || call.omits_destination() {

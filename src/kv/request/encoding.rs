@@ -303,18 +303,23 @@ fn decode_proposal(command: &ByteView, body: &[u8]) -> Option<Proposal> {
         [PROPOSAL_TAG, SINGLE, database, COMMAND, fields @ ..] => {
             single(Database::try_from(*database).ok()?, decode_command(command, fields)?)
         }
-        [PROPOSAL_TAG, variant, fields @ ..] => Decoder::decode_all(fields, |it| match *variant {
-            SINGLE => it.take().map(Proposal::Single),
-            TRANSACTION => {
-                let watches = it.take()?;
-                Some(Proposal::Transaction { watches, statements: it.steps(Decoder::take)? })
-            }
-            ONCE => {
-                let (client, sequence, statement) = it.take()?;
-                Some(Proposal::Once { client, sequence, statement })
-            }
-            _ => None,
-        }),
+        [PROPOSAL_TAG, variant, fields @ ..] => {
+            Decoder::decode_all(fields, |decoder| match *variant {
+                SINGLE => decoder.take().map(Proposal::Single),
+                TRANSACTION => {
+                    let watches = decoder.take()?;
+                    Some(Proposal::Transaction {
+                        watches,
+                        statements: decoder.steps(Decoder::take)?,
+                    })
+                }
+                ONCE => {
+                    let (client, sequence, statement) = decoder.take()?;
+                    Some(Proposal::Once { client, sequence, statement })
+                }
+                _ => None,
+            })
+        }
         _ => version_1::decode(body),
     }
 }

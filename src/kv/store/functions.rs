@@ -14,9 +14,9 @@ use crate::kv::library::{FunctionInfo, Library};
 use crate::kv::validate::{Validation, ensure};
 
 fn digest(library: &Library) -> u64 {
-    let add = |digest: Digest, it: &FunctionInfo| {
-        let digest = digest.bytes(&it.name).number(it.flags.0.into());
-        it.description.as_ref().map_or(digest, |text| digest.bytes(text))
+    let add = |digest: Digest, function: &FunctionInfo| {
+        let digest = digest.bytes(&function.name).number(function.flags.0.into());
+        function.description.as_ref().map_or(digest, |text| digest.bytes(text))
     };
     let start = Digest::of(Kind::Table).bytes(&library.name).bytes(&library.text);
     library.functions.iter().fold(start, add).value()

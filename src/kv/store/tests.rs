@@ -97,8 +97,8 @@ fn a_large_collection_is_set_aside_however_it_is_removed() {
         for (now_ms, remove) in removals {
             let mut applier = Applier::new(ClusterVersion::V6);
             let key = Bytes::from("key");
-            applier.apply(0, |it, entry| {
-                it.put_collection(entry, &key, collection.clone(), Some(LogTime(9)))
+            applier.apply(0, |store, entry| {
+                store.put_collection(entry, &key, collection.clone(), Some(LogTime(9)))
             });
             assert_eq!(applier.apply(now_ms, |store, entry| remove(store, entry, key)), is_large);
             assert!(!applier.apply(now_ms, |_, _| {}), "garbage that nobody takes is freed");

@@ -330,13 +330,13 @@ fn a_snapshot_with_impossible_users_is_rejected() {
     assert_eq!(error_after(&|it| drop(it.remove(4))), "a record is out of order");
     let missing = error_after(&|it| drop(it.drain(4..7)));
     assert_eq!(missing, "the users do not match the cluster version");
-    let twin = error_after(&|it| {
-        let Record::User { user, .. } = it[5].clone() else { panic!("{:?}", it[5]) };
-        it.insert(6, Record::User { name: ByteSlice(b"bob"), user });
+    let twin = error_after(&|records| {
+        let Record::User { user, .. } = records[5].clone() else { panic!("{:?}", records[5]) };
+        records.insert(6, Record::User { name: ByteSlice(b"bob"), user });
     });
     assert_eq!(twin, "two users have the same revision");
-    let early = |it: &mut Vec<Record<'_>>| {
-        it[1] = Record::Header { applied_index: 2, clock_ms: 0, horizon: 0 };
+    let early = |records: &mut Vec<Record<'_>>| {
+        records[1] = Record::Header { applied_index: 2, clock_ms: 0, horizon: 0 };
     };
     assert_eq!(error_after(&early), "a user's revision is out of range");
 }

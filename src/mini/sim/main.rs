@@ -126,9 +126,9 @@ fn search(seeds: impl Iterator<Item = u64>, mode: Mode) -> Option<(u64, Outcome)
             }
         }
     }
-    failures.into_iter().min_by_key(|(_, it)| {
-        let has_property = it.ending.as_ref().is_some_and(|it| it.property != ASSERTION);
-        (it.mistake.is_none(), !has_property, it.size < 3, it.needed_steps().len())
+    failures.into_iter().min_by_key(|(_, run)| {
+        let has_property = run.ending.as_ref().is_some_and(|it| it.property != ASSERTION);
+        (run.mistake.is_none(), !has_property, run.size < 3, run.needed_steps().len())
     })
 }
 

@@ -177,8 +177,8 @@ fn server(raft: &Raft, marked: Option<EntryId>) -> String {
     let (elapsed_ticks, timeout_ticks) = raft.election_timer_ticks();
     let log = raft.log().slice(status.first_index, usize::MAX);
     let snapshot = status.snapshot.last;
-    let terms = log.chunk_by(|a, b| a.id.term == b.id.term).map(|it| {
-        object! { term: it[0].id.term.0, first: it[0].id.index, last: it[it.len() - 1].id.index }
+    let terms = log.chunk_by(|a, b| a.id.term == b.id.term).map(|run| {
+        object! { term: run[0].id.term.0, first: run[0].id.index, last: run[run.len() - 1].id.index }
     });
     let entries = log.iter().map(|entry| {
         let (kind, text) = match &entry.payload {
@@ -190,13 +190,13 @@ fn server(raft: &Raft, marked: Option<EntryId>) -> String {
         let is_marked = Some(entry.id) == marked;
         object! { index: index, kind: quote(kind), text: quote(&text), is_offending: is_marked }
     });
-    let transfer = |it: Option<(u64, u64)>| {
-        optional(it.map(|it| object! { stored_bytes: it.0, total_bytes: it.1 }))
+    let transfer = |progress: Option<(u64, u64)>| {
+        optional(progress.map(|it| object! { stored_bytes: it.0, total_bytes: it.1 }))
     };
-    let followers = status.peers.iter().map(|it| {
+    let followers = status.peers.iter().map(|peer| {
         object! {
-            id: it.id.0, next_index: it.next_index, match_index: it.match_index,
-            heard_ago_ticks: it.heard_ago_ticks, sending: transfer(it.snapshot),
+            id: peer.id.0, next_index: peer.next_index, match_index: peer.match_index,
+            heard_ago_ticks: peer.heard_ago_ticks, sending: transfer(peer.snapshot),
         }
     });
     let id = |server: Option<ServerId>| optional(server.map(|it| it.0));

@@ -371,8 +371,8 @@ pub fn check_output(server: &mut Server, input: &Input, sent: &[Packet]) -> Chec
     if let Some(Message::AppendEntries(request)) = input.packet.map(|it| &it.message) {
         let prev = request.prev;
         let is_match = input.old.has(request.prev);
-        let is_answer = |it: &Packet| {
-            matches!(&it.message, Message::AppendEntriesReply(reply)
+        let is_answer = |packet: &Packet| {
+            matches!(&packet.message, Message::AppendEntriesReply(reply)
             if reply.heartbeat_seq == request.heartbeat_seq && reply.mismatch.is_none() == is_match)
         };
         let needs_answer = request.term == new.term && (request.heartbeat_seq.0 > 0 || !is_match);

@@ -123,9 +123,9 @@ fn settle(cluster: &mut Cluster, first: (ServerId, Action), delivered: &mut usiz
     for _ in 0..1000 {
         let Some((server, action)) = next else { return Ok(()) };
         cluster.execute(Step { number: cluster.now + 1, server, action })?;
-        next = cluster.servers.iter().find_map(|it| match (&it.write, it.received) {
-            (Some(_), _) => Some((it.raft.id(), Action::Sync)),
-            (None, received) => received.map(|_| (it.raft.id(), Action::Install)),
+        next = cluster.servers.iter().find_map(|server| match (&server.write, server.received) {
+            (Some(_), _) => Some((server.raft.id(), Action::Sync)),
+            (None, received) => received.map(|_| (server.raft.id(), Action::Install)),
         });
         if next.is_none() && *delivered < cluster.network.len() {
             next = Some(cluster.network[*delivered].receive());

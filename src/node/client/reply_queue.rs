@@ -280,9 +280,10 @@ impl ReplyQueue {
     }
 
     pub fn drop_collected(&mut self, must_drop: impl Fn(Collected) -> bool) {
-        self.held_messages.retain(|it| {
-            let is_dropped = it.collected.is_some_and(&must_drop);
-            self.places_bytes -= usize::from(is_dropped) * (PLACE_BYTES + it.message.heap_bytes());
+        self.held_messages.retain(|held| {
+            let is_dropped = held.collected.is_some_and(&must_drop);
+            self.places_bytes -=
+                usize::from(is_dropped) * (PLACE_BYTES + held.message.heap_bytes());
             !is_dropped
         });
     }

@@ -90,8 +90,12 @@ impl LogWriter<'_> {
         self.disk_monitor.start(&self.node.server, &mut self.journal)?;
         let mut upkeep = Upkeep::AT_ONCE;
         loop {
-            let (write, version, clock_offset_ms) = self.node.server.take(|it| {
-                (it.take_write(WRITE_BYTES_MAX), it.required_version(), it.take_clock_offset())
+            let (write, version, clock_offset_ms) = self.node.server.take(|server| {
+                (
+                    server.take_write(WRITE_BYTES_MAX),
+                    server.required_version(),
+                    server.take_clock_offset(),
+                )
             });
             if write.is_some() && version.0 > self.format.raised_for {
                 self.format.raise_for(version.0)?; // ext::upgrade

@@ -126,8 +126,8 @@ impl MembersReport {
         let own = status.votes.then(|| member(status.server, MemberState::Voter));
         // Besides the voters, a leader tracks only its learners.
         let peers = status.peers.iter().filter(|it| it.votes || it.match_index.is_some());
-        let peers = peers.map(|it| {
-            member(it.id, if it.votes { MemberState::Voter } else { MemberState::Learner })
+        let peers = peers.map(|peer| {
+            member(peer.id, if peer.votes { MemberState::Voter } else { MemberState::Learner })
         });
         let admitted = details.admitted.iter().map(|id| member(*id, MemberState::Admitted));
         let replicas = details.read_replicas.iter().map(|id| member(*id, MemberState::Learner));

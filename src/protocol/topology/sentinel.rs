@@ -76,9 +76,13 @@ impl Topology {
 
     /// Each with its address of the same kind as the one that was asked.
     fn other_sentinels(&self) -> impl Iterator<Item = Instance> {
-        self.instances().filter(|it| it.id != self.myself.id).filter_map(|it| {
-            let endpoint = if self.is_sentinel_port { it.sentinel.as_ref()? } else { &it.endpoint };
-            Some(Instance { endpoint: endpoint.clone(), ..it.clone() })
+        self.instances().filter(|it| it.id != self.myself.id).filter_map(|instance| {
+            let endpoint = if self.is_sentinel_port {
+                instance.sentinel.as_ref()?
+            } else {
+                &instance.endpoint
+            };
+            Some(Instance { endpoint: endpoint.clone(), ..instance.clone() })
         })
     }
 

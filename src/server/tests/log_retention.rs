@@ -59,9 +59,9 @@ fn snapshots_to_catch_up(tail_bytes: u64, catch_up_bytes: u64) -> usize {
     cluster.run(5);
     let snapshots = [first, write_and_take_snapshot(&mut cluster)];
     let mut installed = 0;
-    cluster.run_until("the follower catches up", |it| {
-        installed += usize::from(run_snapshot_worker(it.host(FOLLOWER), &snapshots));
-        it.machine(FOLLOWER).applied_index() == it.machine(1).applied_index()
+    cluster.run_until("the follower catches up", |cluster| {
+        installed += usize::from(run_snapshot_worker(cluster.host(FOLLOWER), &snapshots));
+        cluster.machine(FOLLOWER).applied_index() == cluster.machine(1).applied_index()
     });
     assert_eq!(cluster.machine(FOLLOWER).state_hash(), cluster.machine(1).state_hash());
     installed

@@ -128,7 +128,7 @@ fn a_read_does_not_piggyback_on_a_duplicate_entry() {
         (ALICE, Slot(2), increment()),
     ]);
     let forward = server.take_outgoing(LEADER).gateway;
-    let commands = forward.into_iter().find_map(|it| match it {
+    let commands = forward.into_iter().find_map(|message| match message {
         PeerMessage::Forward { commands, .. } => Some(commands),
         _ => None,
     });

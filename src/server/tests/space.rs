@@ -22,8 +22,8 @@ fn delete() -> Request {
 fn refused(server: &mut Server, first: u64, requests: Vec<Request>) -> Vec<(u64, ServerId)> {
     server.submit_requests((first..).zip(requests).map(|(at, request)| (ALICE, Slot(at), request)));
     let answers = server.drain_answers().into_iter();
-    let refused = answers.filter_map(|it| match it.answer {
-        Answer::Refused(Refusal::NoSpace { server, .. }) => Some((it.slot.0, server)),
+    let refused = answers.filter_map(|answered| match answered.answer {
+        Answer::Refused(Refusal::NoSpace { server, .. }) => Some((answered.slot.0, server)),
         _ => None,
     });
     refused.collect()

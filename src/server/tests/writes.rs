@@ -286,7 +286,7 @@ fn an_abandoned_write_keeps_its_order_while_an_older_one_is_pending() {
     gateway.read_executed(ALICE, Slot(0), ReadResult::Reply(Reply::Integer(0)));
     let taken = |gateway: &mut Gateway, to| {
         let messages = gateway.take_outgoing(to);
-        let found = messages.into_iter().find_map(|it| match it {
+        let found = messages.into_iter().find_map(|message| match message {
             PeerMessage::Forward { commands, .. } => Some(commands),
             _ => None,
         });

@@ -68,15 +68,15 @@ pub(crate) fn check_budgets<'a>(
                     let records = records.servers().filter_map(|server| records.get(server));
                     bytes = records.map(|it| it.budget.memory_bytes).fold(u64::MAX, u64::min);
                 }
-                None => voters.servers().try_for_each(|it| {
-                    let size_bytes = size_bytes(seed, it);
-                    let is_exempt = unreported.contains(&it) && bytes < u64::MAX;
+                None => voters.servers().try_for_each(|voter| {
+                    let size_bytes = size_bytes(seed, voter);
+                    let is_exempt = unreported.contains(&voter) && bytes < u64::MAX;
                     ensure(
                         bytes <= size_bytes || is_exempt,
                         "Every voter can afford every entry",
                         || {
                             format!(
-                                "{} may take {bytes} bytes, but {it} has {size_bytes}",
+                                "{} may take {bytes} bytes, but {voter} has {size_bytes}",
                                 entry.id
                             )
                         },

@@ -39,9 +39,9 @@ pub(crate) fn check_membership_precedes(log: &SafetyChecker) -> CheckResult {
 /// In a cluster that has converged, each read replica knows that it is one. Otherwise it would not
 /// be ready for clients.
 pub(crate) fn check_converged(view: &ClusterView, replicas: HostSet) -> CheckResult {
-    hosts_in(replicas).filter_map(|host| view.server(host)).try_for_each(|it| {
-        let server = it.server;
-        let id = it.raft().id();
+    hosts_in(replicas).filter_map(|host| view.server(host)).try_for_each(|running| {
+        let server = running.server;
+        let id = running.raft().id();
         ensure(server.is_read_replica(id), "A read replica knows its role", || {
             format!("{id} has applied the whole log, and its roster has {:?}", server.roster())
         })

@@ -251,8 +251,12 @@ impl TrueTimeChecker {
         let has_measured = |host| {
             view.server(host).is_some_and(|it| it.raft().log().last() == last) && !is_misled(host)
         };
-        let is_majority = view.server(leader).is_some_and(|it| {
-            it.raft().log().membership_at(last.index).has_majority(|id| !has_measured(host_of(id)))
+        let is_majority = view.server(leader).is_some_and(|leader_server| {
+            leader_server
+                .raft()
+                .log()
+                .membership_at(last.index)
+                .has_majority(|id| !has_measured(host_of(id)))
         });
         is_misled(leader) && is_majority
     }

@@ -89,8 +89,10 @@ fn the_default_seeds_use_every_type_in_every_way() {
         while world.stats.steps < crate::sim::Options::default().steps {
             assert_eq!(world.step(), Ok(()), "seed {seed}");
             let mut servers = world.hosts.iter().flat_map(|it| &it.process).map(|it| &it.server);
-            is_upgrade |= servers.any(|it| {
-                it.supported_version(it.raft().id()).is_some_and(|it| it < ClusterVersion::LATEST)
+            is_upgrade |= servers.any(|server| {
+                server
+                    .supported_version(server.raft().id())
+                    .is_some_and(|it| it < ClusterVersion::LATEST)
             });
         }
         let has_version = world.hosts_at(ClusterVersion::LATEST) != 0;

@@ -155,9 +155,9 @@ fn split(bytes: &[u8]) -> io::Result<(&[u8], &[u8])> {
 }
 
 fn decode_header(bytes: &[u8]) -> io::Result<Header> {
-    let is_possible = |it: &Header| {
-        let last = it.last.id.last;
-        it.previous.index() < last.index && last.index.0.max(last.term.0) <= NUMBER_MAX
+    let is_possible = |header: &Header| {
+        let last = header.last.id.last;
+        header.previous.index() < last.index && last.index.0.max(last.term.0) <= NUMBER_MAX
     };
     let header = postcard::from_bytes(bytes).ok().filter(is_possible);
     header.ok_or_else(|| damaged("its header is invalid"))

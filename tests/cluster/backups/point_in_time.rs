@@ -238,8 +238,8 @@ fn entries_that_cannot_be_archived_show_in_the_metrics_and_outlast_a_snapshot() 
         Connection::open(&cluster.address(1)).request("RAFT SNAPSHOT");
         cluster.status(1).filter(|status| status.snapshot >= flushed)
     });
-    cluster.wait_for_metrics(1, "a lag", |it| {
-        it.get("archive_failures_total") > 0.0 && it.get("archive_lag_seconds") > 0.5
+    cluster.wait_for_metrics(1, "a lag", |metrics| {
+        metrics.get("archive_failures_total") > 0.0 && metrics.get("archive_lag_seconds") > 0.5
     });
     fs::remove_dir(&obstacle).expect("a writable directory");
     wait_until_archived(cluster, 1);

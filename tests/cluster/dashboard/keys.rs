@@ -35,11 +35,12 @@ fn stores_at(api: &Api, path: &str) -> Vec<Value> {
 
 /// `key=value` for a string, and `key:type` for a collection.
 fn pairs(store: &Value) -> Option<Vec<String>> {
-    let pair = |it: &Value| match ["key", "kind", "value"].map(|name| it[name].as_str()) {
-        [Some(key), Some("string"), Some(value)] => format!("{key}={value}"),
-        [Some(key), Some(kind), Some("")] => format!("{key}:{kind}"),
-        _ => panic!("{it}"),
-    };
+    let pair =
+        |pair_json: &Value| match ["key", "kind", "value"].map(|name| pair_json[name].as_str()) {
+            [Some(key), Some("string"), Some(value)] => format!("{key}={value}"),
+            [Some(key), Some(kind), Some("")] => format!("{key}:{kind}"),
+            _ => panic!("{pair_json}"),
+        };
     Some(store["keys"].as_array()?.iter().map(pair).collect())
 }
 

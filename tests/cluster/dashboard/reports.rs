@@ -144,8 +144,10 @@ fn writes_are_shown_and_sampled(cluster: &Cluster, viewer: &mut Viewer) {
     viewer.until_entry(3, "SET large ");
     viewer.until_item(leader, "messages", |it| it["kind"] == "Forward" && it["from"] == follower);
     viewer.until_item(leader, "events", |it| it["tag"] == "L4");
-    viewer.until_item(follower, "samples", |it| {
-        it["writes_per_s"] != 0 && it["request_p99_us"].is_u64() && it["disk_bytes"] != 0
+    viewer.until_item(follower, "samples", |sample| {
+        sample["writes_per_s"] != 0
+            && sample["request_p99_us"].is_u64()
+            && sample["disk_bytes"] != 0
     });
 
     let mut client = cluster.client(follower);

@@ -30,9 +30,9 @@ fn transactions_and_pipelines_of_short_commands_stop_near_the_limit() {
     thread::scope(|scope| {
         for number in 0..6 {
             let mut connection = Connection::open(&cluster.address(number % 3 + 1));
-            let command = move |it: usize| match number % 2 {
-                0 => format!("SETRANGE {number}:{it} {} x\n", MIB - 1),
-                _ => format!("COPY large {number}:{it}\n"),
+            let command = move |round: usize| match number % 2 {
+                0 => format!("SETRANGE {number}:{round} {} x\n", MIB - 1),
+                _ => format!("COPY large {number}:{round}\n"),
             };
             scope.spawn(move || {
                 connection.send(&(0..100).map(command).collect::<String>());

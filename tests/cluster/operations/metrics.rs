@@ -68,9 +68,9 @@ fn readiness_and_metrics_follow_a_cluster_through_failures() {
     (1..=3).for_each(|id| drop(cluster.wait_for_probe(id, "/readyz", 200)));
     let old = cluster.leader();
     // A round trip has no series until the first ping has been answered.
-    let healthy = cluster.wait_for_metrics(old, "all are up and have answered a ping", |it| {
-        let round_trips = it.0.keys().filter(|series| series.starts_with("peer_round_trip_"));
-        it.get("voters_up") == 3.0 && round_trips.count() == 2
+    let healthy = cluster.wait_for_metrics(old, "all are up and have answered a ping", |metrics| {
+        let round_trips = metrics.0.keys().filter(|series| series.starts_with("peer_round_trip_"));
+        metrics.get("voters_up") == 3.0 && round_trips.count() == 2
     });
     assert_eq!(healthy.get("role{role=\"leader\"}"), 1.0);
     assert!(healthy.get("disk_used_bytes") > 0.0 && healthy.get("elections_total") > 0.0);

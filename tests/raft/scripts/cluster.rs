@@ -197,9 +197,9 @@ impl Cluster {
     pub fn begin_write(&mut self, id: ServerId, bytes_max: usize) -> Result<(), String> {
         let write =
             self.raft(id)?.take_write(bytes_max).ok_or(format!("{id} has nothing to write"))?;
-        let hard_state = write.hard_state.map_or(String::new(), |it| {
-            let vote = it.voted_for.map_or("-".to_string(), |candidate| candidate.to_string());
-            format!(" term={} vote={vote}", it.current_term)
+        let hard_state = write.hard_state.map_or(String::new(), |state| {
+            let vote = state.voted_for.map_or("-".to_string(), |candidate| candidate.to_string());
+            format!(" term={} vote={vote}", state.current_term)
         });
         self.note(format!("{id}  writes{hard_state} entries={}", render::ids(&write.entries)));
         self.nodes.get_mut(&id).expect("a running server").writing = Some(write);

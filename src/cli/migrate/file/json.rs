@@ -193,12 +193,12 @@ impl From<Stream> for JsonStream {
             delivered_ms,
             deliveries,
         };
-        let group = |it: Group| JsonGroup {
-            name: Bytes(it.name),
-            last_id: Id(it.last_id),
-            entries_read: it.entries_read,
-            consumers: map(it.consumers, consumer),
-            pending: map(it.pending, pending),
+        let group = |group: Group| JsonGroup {
+            name: Bytes(group.name),
+            last_id: Id(group.last_id),
+            entries_read: group.entries_read,
+            consumers: map(group.consumers, consumer),
+            pending: map(group.pending, pending),
         };
         JsonStream {
             entries: map(stream.entries, entry),
@@ -214,10 +214,10 @@ impl From<JsonStream> for Stream {
     fn from(stream: JsonStream) -> Stream {
         let entry =
             |it: JsonEntry| StreamEntry { id: it.id.0, fields: map(it.fields, unwrap_pair) };
-        let consumer = |it: JsonConsumer| Consumer {
-            name: it.name.0,
-            seen_ms: it.seen_ms,
-            active_ms: Some(it.seen_ms),
+        let consumer = |consumer: JsonConsumer| Consumer {
+            name: consumer.name.0,
+            seen_ms: consumer.seen_ms,
+            active_ms: Some(consumer.seen_ms),
         };
         let pending = |JsonPending { id, consumer, delivered_ms, deliveries }| Pending {
             id: id.0,
@@ -225,12 +225,12 @@ impl From<JsonStream> for Stream {
             delivered_ms,
             deliveries,
         };
-        let group = |it: JsonGroup| Group {
-            name: it.name.0,
-            last_id: it.last_id.0,
-            entries_read: it.entries_read,
-            consumers: map(it.consumers, consumer),
-            pending: map(it.pending, pending),
+        let group = |group: JsonGroup| Group {
+            name: group.name.0,
+            last_id: group.last_id.0,
+            entries_read: group.entries_read,
+            consumers: map(group.consumers, consumer),
+            pending: map(group.pending, pending),
         };
         Stream {
             entries: map(stream.entries, entry),

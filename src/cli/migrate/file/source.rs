@@ -65,8 +65,8 @@ impl FileSource {
         let base = if is_standard_stream(path) { None } else { append_only::complete_base(path)? };
         let path = base.as_deref().unwrap_or(path);
         check_path(path)?;
-        let file = Spool::open_as(path, |it| {
-            matches!(FileKind::of(it), FileKind::Backup | FileKind::Rdb | FileKind::Json)
+        let file = Spool::open_as(path, |start| {
+            matches!(FileKind::of(start), FileKind::Backup | FileKind::Rdb | FileKind::Json)
         })?;
         let format = match FileKind::of(&file) {
             FileKind::Backup => return FileSource::of_backup(file),

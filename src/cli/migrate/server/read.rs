@@ -223,9 +223,9 @@ fn check_lengths(
     mut lengths: Vec<Length>,
     all: &mut [Found],
 ) -> Result<(), Interruption> {
-    lengths.retain(|it| match &all[it.position] {
-        Found::Absent => it.elements > 0,
-        Found::Key(contents) => it.elements > contents.len() as i64,
+    lengths.retain(|length| match &all[length.position] {
+        Found::Absent => length.elements > 0,
+        Found::Key(contents) => length.elements > contents.len() as i64,
         Found::Unreadable(_) => false,
     });
     for (before, after) in lengths.iter().zip(measure(link, keys, &lengths)?) {

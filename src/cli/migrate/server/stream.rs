@@ -60,10 +60,10 @@ fn read_group(link: &mut Link, key: &[u8], group: &Fields) -> Result<Group, Unre
     let name = group.name();
     let now_ms = unix_ms();
     let consumers = items(call(link, &[b"XINFO", b"CONSUMERS", key, &name])?);
-    let consumers = consumers.into_iter().map(Fields::of).map(|it| Consumer {
-        name: it.name(),
-        seen_ms: now_ms.saturating_sub(it.parse("idle").unwrap_or(0)),
-        active_ms: it.parse("inactive").map(|ms| now_ms.saturating_sub(ms)),
+    let consumers = consumers.into_iter().map(Fields::of).map(|fields| Consumer {
+        name: fields.name(),
+        seen_ms: now_ms.saturating_sub(fields.parse("idle").unwrap_or(0)),
+        active_ms: fields.parse("inactive").map(|ms| now_ms.saturating_sub(ms)),
     });
     let pending = read_pages(link, &[b"XPENDING", key, &name], &[])?.into_iter();
     let pending = pending.filter_map(|(id, strings)| {

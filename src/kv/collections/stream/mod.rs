@@ -257,8 +257,12 @@ impl Stream {
 impl Contents {
     /// Adds the block with this base or replaces it, or removes it if `block` is `None`.
     fn set_block(&mut self, base: StreamId, block: Option<Block>) {
-        let totals = |it: &Block| {
-            Totals::of(it.hash, BLOCK_HEADER_BYTES + it.bytes(), BLOCK_MEMORY_BYTES + it.bytes())
+        let totals = |block: &Block| {
+            Totals::of(
+                block.hash,
+                BLOCK_HEADER_BYTES + block.bytes(),
+                BLOCK_MEMORY_BYTES + block.bytes(),
+            )
         };
         let old = match block {
             Some(block) => {

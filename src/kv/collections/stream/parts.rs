@@ -75,12 +75,12 @@ impl Stream {
 }
 
 fn group_parts<'a>(name: &'a [u8], group: &'a Group) -> impl Iterator<Item = StreamPart<'a>> {
-    let consumers = group.consumers().flat_map(|it| {
-        let pending = group.pending_in(StreamId::ALL, Some(it));
+    let consumers = group.consumers().flat_map(|consumer| {
+        let pending = group.pending_in(StreamId::ALL, Some(consumer));
         let pending = pending.map(|(id, pending)| StreamPart::Pending(id, pending.delivery));
-        let consumer = StreamPart::Consumer { name: &it.name, seen_ms: it.seen_ms };
-        let activity = StreamPart::Activity { active_ms: it.active_ms };
-        [consumer].into_iter().chain(it.has_own_active_time().then_some(activity)).chain(pending)
+        let head = StreamPart::Consumer { name: &consumer.name, seen_ms: consumer.seen_ms };
+        let activity = StreamPart::Activity { active_ms: consumer.active_ms };
+        [head].into_iter().chain(consumer.has_own_active_time().then_some(activity)).chain(pending)
     });
     let Cursor { last_id, entries_read } = group.cursor;
     [StreamPart::Group { name, last_id, entries_read }].into_iter().chain(consumers)

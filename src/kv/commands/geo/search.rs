@@ -40,9 +40,9 @@ pub(super) fn write(
     let result = collect(
         writer.budget,
         matches.len(),
-        &mut matches.into_iter().map(|it| match options.stores_distance {
-            true => (it.member, it.meters / options.unit_meters),
-            false => (it.member, it.score),
+        &mut matches.into_iter().map(|found| match options.stores_distance {
+            true => (found.member, found.meters / options.unit_meters),
+            false => (found.member, found.score),
         }),
     )?;
     Ok(store(writer, event, destination, result))

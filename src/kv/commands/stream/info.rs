@@ -92,8 +92,8 @@ fn cursor_pairs(
 }
 
 fn summary(budget: &Budget, stream: &Stream) -> Executed {
-    let entry = |it: Option<StreamEntry<'_>>| {
-        it.map_or(Ok(Reply::Nothing), |entry| entry_reply(budget, entry))
+    let entry = |found: Option<StreamEntry<'_>>| {
+        found.map_or(Ok(Reply::Nothing), |entry| entry_reply(budget, entry))
     };
     let mut pairs = stream_pairs(stream);
     pairs.push(("groups", integer(stream.groups_len())));
@@ -163,11 +163,15 @@ impl Full<'_> {
 
     /// The pending entries of one consumer, or those of all with their consumers' names.
     fn pending(&self, group: &Group, consumer: Option<&Consumer>) -> Executed {
-        list(&mut group.pending_in(StreamId::ALL, consumer).take(self.count).map(|(id, it)| {
-            let mut item = vec![id_reply(id)];
-            item.extend(consumer.is_none().then(|| Reply::Value(Bytes::clone(&it.consumer))));
-            item.extend([it.delivery.at_ms, it.delivery.count].map(integer));
-            charged_list(self.budget, item)
-        }))
+        list(&mut group.pending_in(StreamId::ALL, consumer).take(self.count).map(
+            |(id, pending)| {
+                let mut item = vec![id_reply(id)];
+                item.extend(
+                    consumer.is_none().then(|| Reply::Value(Bytes::clone(&pending.consumer))),
+                );
+                item.extend([pending.delivery.at_ms, pending.delivery.count].map(integer));
+                charged_list(self.budget, item)
+            },
+        ))
     }
 }

@@ -78,8 +78,8 @@ fn summary(budget: &Budget, group: &Group) -> Executed {
         return Ok(Reply::List(nothing));
     };
     budget.visit(group.consumers_len())?;
-    let consumers = group.consumers().filter(|it| it.pending_len() > 0).map(|it| {
-        let words = [Bytes::clone(&it.name), it.pending_len().to_string().into()];
+    let consumers = group.consumers().filter(|it| it.pending_len() > 0).map(|consumer| {
+        let words = [Bytes::clone(&consumer.name), consumer.pending_len().to_string().into()];
         charged_list(budget, words.map(Reply::Value).into())
     });
     let consumers = Reply::List(consumers.collect::<Result<_, _>>()?);

@@ -59,10 +59,10 @@ pub(super) fn describe(reader: Reader<'_>, mut arguments: Arguments<'_>) -> Exec
         return Ok(Reply::Value(bytes.copied().collect::<Vec<_>>().into()));
     }
     reader.budget.reply(8 * matches.len(), 0)?;
-    let describe = |it: &Match| {
-        let bounds = |start| Reply::List(vec![integer(start), integer(start + it.length - 1)]);
-        let length = with_lengths.then(|| integer(it.length));
-        Reply::List([bounds(it.in_a), bounds(it.in_b)].into_iter().chain(length).collect())
+    let describe = |found: &Match| {
+        let bounds = |start| Reply::List(vec![integer(start), integer(start + found.length - 1)]);
+        let length = with_lengths.then(|| integer(found.length));
+        Reply::List([bounds(found.in_a), bounds(found.in_b)].into_iter().chain(length).collect())
     };
     let listed = matches.iter().filter(|it| it.length >= length_min).map(describe).collect();
     let name = |name: &str| Reply::Value(name.into());

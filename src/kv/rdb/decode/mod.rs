@@ -137,8 +137,8 @@ fn quicklist<R: Read>(input: &mut Input<R>, kind: u8) -> Result<Vec<Vec<u8>>, Er
         match node {
             PLAIN_NODE => elements.push(input.string()?),
             PACKED_NODE => {
-                packed(input, packing, |it, allowance| {
-                    it.string(allowance).map(|element| elements.push(element))
+                packed(input, packing, |input, allowance| {
+                    input.string(allowance).map(|element| elements.push(element))
                 })?;
             }
             _ => return Err(Error::Malformed("a list has an unknown kind of node")),
@@ -157,19 +157,19 @@ fn expiring_hash<R: Read>(input: &mut Input<R>, kind: u8) -> Result<Value, Error
     };
     let mut times = Vec::new();
     let pairs = match kind {
-        kind::EXPIRING_HASH => input.sequence(|it| {
-            let later_ms = it.length()?.checked_sub(1);
+        kind::EXPIRING_HASH => input.sequence(|input| {
+            let later_ms = input.length()?.checked_sub(1);
             times.push(later_ms.map(|ms| earliest_ms.saturating_add_unsigned(ms)));
-            Ok((it.string()?, it.string()?))
+            Ok((input.string()?, input.string()?))
         }),
-        kind::EXPIRING_HASH_LISTPACK => packed(input, Listpack, |it, allowance| {
-            let field = pair(it, allowance)?;
-            times.push(Some(it.integer()?).filter(|ms| *ms != 0));
+        kind::EXPIRING_HASH_LISTPACK => packed(input, Listpack, |input, allowance| {
+            let field = pair(input, allowance)?;
+            times.push(Some(input.integer()?).filter(|ms| *ms != 0));
             Ok(field)
         }),
-        _ => input.sequence(|it| {
-            let field = (it.string()?, it.string()?);
-            times.push(Some(i64::from_le_bytes(it.array()?)).filter(|ms| *ms != -1));
+        _ => input.sequence(|input| {
+            let field = (input.string()?, input.string()?);
+            times.push(Some(i64::from_le_bytes(input.array()?)).filter(|ms| *ms != -1));
             Ok(field)
         }),
     }?;

@@ -136,10 +136,10 @@ fn a_stopped_script_is_reported_with_its_digest_and_user() {
 fn a_large_backlog_of_jobs_is_moved_at_once() {
     let mut client = client(crate::config::LimitsSection::default().entry_time_ms / 4, 96 << 20);
     for first in (0..50_000).step_by(1000) {
-        let job = |it: u32| {
+        let job = |number: u32| {
             format!(
-                " {it} {}",
-                sha1_smol::Sha1::from(it.to_string()).digest().to_string().repeat(5)
+                " {number} {}",
+                sha1_smol::Sha1::from(number.to_string()).digest().to_string().repeat(5)
             )
         };
         client.check(&format!(

@@ -101,8 +101,10 @@ fn rights(user: &User) -> Vec<bool> {
     });
     let keys = ["a", "b", "c"].map(|key| {
         [(true, false), (false, true), (true, true)].map(|(read, write)| {
-            user.key_patterns().iter().any(|it| {
-                [key, "*"].map(bytes).contains(&it.pattern) && it.read >= read && it.write >= write
+            user.key_patterns().iter().any(|rule| {
+                [key, "*"].map(bytes).contains(&rule.pattern)
+                    && rule.read >= read
+                    && rule.write >= write
             })
         })
     });

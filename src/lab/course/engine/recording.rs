@@ -52,9 +52,9 @@ pub fn optional(value: Option<impl ToString>) -> String {
 }
 
 pub fn quote(text: &str) -> String {
-    let escape = |it: char| match it {
-        '"' | '\\' | '\0'..' ' => format!("\\u{:04x}", u32::from(it)),
-        _ => it.to_string(),
+    let escape = |character: char| match character {
+        '"' | '\\' | '\0'..' ' => format!("\\u{:04x}", u32::from(character)),
+        _ => character.to_string(),
     };
     format!("\"{}\"", text.chars().map(escape).collect::<String>())
 }

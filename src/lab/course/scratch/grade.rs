@@ -96,8 +96,9 @@ pub fn grade(grading: &Grading, output: &mut dyn Write) -> io::Result<bool> {
         // Later stages mostly fail for the same reason as the first.
         let is_first_failure = !has_passed && score == verdicts.len();
         let violation = outcome.result.as_ref().err();
-        let failure = violation.map(|it| {
-            let mut failure = json!({ "seed": seed, "property": it.property, "detail": it.detail });
+        let failure = violation.map(|violation| {
+            let mut failure =
+                json!({ "seed": seed, "property": violation.property, "detail": violation.detail });
             outcome.origin.iter().for_each(|(name, text)| failure[name] = json!(text));
             failure
         });

@@ -65,9 +65,9 @@ pub fn effects(server: &Server, old: &State, answer: &Answer) -> Vec<String> {
     effects.extend(receivers.iter().map(|(kind, to)| format!("sends {kind} to {}", to.join(" "))));
     effects.extend(answer.restore.map(|count| format!("restores a snapshot of {count} requests")));
     effects.extend(answer.apply.iter().flatten().map(|id| format!("applies request {id}")));
-    effects.extend(answer.reply.iter().flatten().map(|it| match it.error {
-        Some(_) => format!("refuses request {}", it.id),
-        None => format!("answers request {}", it.id),
+    effects.extend(answer.reply.iter().flatten().map(|reply| match reply.error {
+        Some(_) => format!("refuses request {}", reply.id),
+        None => format!("answers request {}", reply.id),
     }));
     effects
 }

@@ -140,8 +140,10 @@ impl Rules {
     /// in their memory. The message itself is opaque, so this does not prove what it acknowledges.
     fn early_acknowledgements(&self, leader: &Server, servers: &Servers) -> String {
         let has_entry = |it: &State| it.shared(&leader.state.log) >= leader.state.commit_index;
-        let is_early = |it: &&Sender| {
-            it.state.term == leader.term && has_entry(&it.state) && !has_entry(&it.durable)
+        let is_early = |sender: &&Sender| {
+            sender.state.term == leader.term
+                && has_entry(&sender.state)
+                && !has_entry(&sender.durable)
         };
         let senders = leader.received.iter().map(|&at| &self.senders[at]).filter(is_early);
         let ids = senders.map(|it| it.id).filter(|id| !has_entry(&servers[id].durable));

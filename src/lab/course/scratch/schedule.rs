@@ -148,9 +148,9 @@ impl Simulated for Cluster<'_, '_> {
         let loser = self.loser()?;
         let is_voter =
             |it: &Server| it.role == Role::Follower && it.term <= self.servers[&loser].term;
-        let is_relevant = |it: &Packet<Value>| match id == loser {
-            true => is_voter(&self.servers[&it.from]),
-            false => it.from == loser && is_voter(server),
+        let is_relevant = |packet: &Packet<Value>| match id == loser {
+            true => is_voter(&self.servers[&packet.from]),
+            false => packet.from == loser && is_voter(server),
         };
         let newest = self.network.iter().rposition(|it| it.to == id && is_relevant(it))?;
         (server.has_just_started || server.received.last() != Some(&newest)).then_some(newest)

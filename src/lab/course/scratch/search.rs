@@ -167,8 +167,8 @@ impl Outcome {
             condensed.truncate(self.trace.recovery.condensed);
         }
         self.attempt(pool, self.size, &condensed);
-        shrink::shrink(self.size, self.needed_steps(), &mut |size, it| {
-            self.attempt(pool, size, &it)
+        shrink::shrink(self.size, self.needed_steps(), &mut |size, kept| {
+            self.attempt(pool, size, &kept)
         });
     }
 

@@ -30,8 +30,11 @@ impl Volume {
         let device = fs::metadata(backups)?.dev();
         let has_data_directory = fs::metadata(data).is_ok_and(|it| it.dev() == device);
         let found = rustix::fs::statvfs(backups).ok().filter(|it| it.f_blocks > 0);
-        let (free_bytes, size_bytes) = found.map_or((u64::MAX, u64::MAX), |it| {
-            (it.f_bavail.saturating_mul(it.f_frsize), it.f_blocks.saturating_mul(it.f_frsize))
+        let (free_bytes, size_bytes) = found.map_or((u64::MAX, u64::MAX), |usage| {
+            (
+                usage.f_bavail.saturating_mul(usage.f_frsize),
+                usage.f_blocks.saturating_mul(usage.f_frsize),
+            )
         });
         Ok(Volume { free_bytes, size_bytes, has_data_directory })
     }

@@ -125,8 +125,8 @@ fn carry_out(
                     }
                 },
                 Order::Block => {
-                    client.with_connection(|it| {
-                        it.with_wait(|wait, _| wait.block(&node.blocking.keys))
+                    client.with_connection(|connection| {
+                        connection.with_wait(|wait, _| wait.block(&node.blocking.keys))
                     });
                     disconnects::abort_if_waiter_is_gone(&client);
                     if client.with_connection(|connection| connection.is_waiting()) {

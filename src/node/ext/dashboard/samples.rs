@@ -81,10 +81,10 @@ impl Gauges {
         let status = server.raft().status();
         // A new leader's `match_index` of 0 only says that the follower has not answered. While
         // the leader probes, `next_index` says how much the follower may have.
-        let lags = status.peers.iter().map(|it| {
-            let is_unknown = it.match_index.0 == 0 && !it.streaming && it.snapshot.is_none();
+        let lags = status.peers.iter().map(|peer| {
+            let is_unknown = peer.match_index.0 == 0 && !peer.streaming && peer.snapshot.is_none();
             let stored =
-                if is_unknown { it.next_index.0.saturating_sub(1) } else { it.match_index.0 };
+                if is_unknown { peer.next_index.0.saturating_sub(1) } else { peer.match_index.0 };
             status.last_index.0.saturating_sub(stored)
         });
         Gauges {

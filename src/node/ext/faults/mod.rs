@@ -107,17 +107,17 @@ impl Faults {
 
     /// Whether to discard a message that has arrived from `peer`.
     pub fn drops_message_from(&self, peer: ServerId) -> bool {
-        let drops = |it: &FaultState| {
-            it.cut_off.contains(&peer.0) || fastrand::u64(..100) < it.drop_percent
+        let drops = |state: &FaultState| {
+            state.cut_off.contains(&peer.0) || fastrand::u64(..100) < state.drop_percent
         };
         self.read(drops).unwrap_or(false)
     }
 
     /// How long an incoming message is held before the server gets it.
     pub fn message_delay(&self) -> Duration {
-        let delay = |it: &FaultState| {
-            let factor = if it.slow_factor > 1 { it.slow_factor as u32 } else { 0 };
-            Duration::from_millis(it.delay_ms) + self.slow_message_time * factor
+        let delay = |state: &FaultState| {
+            let factor = if state.slow_factor > 1 { state.slow_factor as u32 } else { 0 };
+            Duration::from_millis(state.delay_ms) + self.slow_message_time * factor
         };
         self.read(delay).unwrap_or_default()
     }

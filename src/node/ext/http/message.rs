@@ -69,8 +69,8 @@ impl Request {
             Ok(httparse::Status::Complete(head_bytes)) => {
                 let target = request.path.unwrap_or_default();
                 let (target, query) = target.split_once('?').unwrap_or((target, ""));
-                let field = |it: &httparse::Header<'_>| {
-                    (it.name.to_owned(), String::from_utf8_lossy(it.value).into_owned())
+                let field = |header: &httparse::Header<'_>| {
+                    (header.name.to_owned(), String::from_utf8_lossy(header.value).into_owned())
                 };
                 Ok(Some(Request {
                     method: request.method.unwrap_or_default().to_owned(),

@@ -51,10 +51,11 @@ pub fn tick(node: &Node) {
 /// Whether the snapshot is urgent, and the pause. `None` unless a snapshot is being written.
 fn measure(node: &Node) -> Option<(bool, Duration)> {
     let mut snapshot = node.memory.pacing.snapshot.lock();
-    let (store_bytes, log_bytes, is_awaited) = node.server.read(|it| {
-        let is_writing = it.raft().snapshots().is_being_written();
-        is_writing
-            .then(|| (it.store_memory_bytes(), it.reloaded_log_bytes(), it.is_snapshot_awaited()))
+    let (store_bytes, log_bytes, is_awaited) = node.server.read(|server| {
+        let is_writing = server.raft().snapshots().is_being_written();
+        is_writing.then(|| {
+            (server.store_memory_bytes(), server.reloaded_log_bytes(), server.is_snapshot_awaited())
+        })
     })?;
     let memory = node.memory.gauge.measure();
     let headroom = snapshot.get_or_insert_with(|| Headroom::new(&memory, store_bytes, log_bytes));

@@ -154,8 +154,8 @@ impl LastOutput {
         let mut clients = node.clients.all();
         clients.retain(|it| it.with_connection(|it| it.unsent_bytes() > 0));
         // Replies go first, because only a listener can resume at another server.
-        clients.sort_by_cached_key(|it| {
-            it.with_connection(|it| (it.is_listener(), it.unsent_bytes()))
+        clients.sort_by_cached_key(|client| {
+            client.with_connection(|it| (it.is_listener(), it.unsent_bytes()))
         });
         mimalloc::collect(true);
         let free_bytes = (node.memory.gauge.measure().free_bytes() as usize)

@@ -233,8 +233,8 @@ pub struct Example {
 impl Example {
     pub fn all() -> impl Iterator<Item = Example> {
         let written = EXAMPLES.iter().flat_map(|(verdicts, templates)| {
-            templates.iter().map(|it| Example {
-                template: (*it).to_owned(),
+            templates.iter().map(|template| Example {
+                template: (*template).to_owned(),
                 verdicts,
                 is_derived: false,
             })

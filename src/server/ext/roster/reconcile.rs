@@ -66,9 +66,9 @@ impl Server {
             // This server's `cluster.toml` may be outdated, so it overwrites a record only with
             // addresses that work.
             if let Some(addresses) = self.places.configured.get(&place)
-                && record.is_none_or(|it| {
-                    !it.is_pinned
-                        && it.addresses != *addresses
+                && record.is_none_or(|record| {
+                    !record.is_pinned
+                        && record.addresses != *addresses
                         && self.contact(voter) == Some(Contact::Responding)
                 })
             {

@@ -39,8 +39,8 @@ fn the_version_waits_for_a_running_read_replica() {
         let mut cluster = upgraded_beside_old_replica(size);
         assert_eq!(cluster.leader().required_version(), ClusterVersion::OLDEST_SERVED);
         cluster.upgrade(4, ClusterVersion::LATEST);
-        cluster.run_until("the version rises", |it| {
-            it.server(4).cluster().version() == ClusterVersion::LATEST
+        cluster.run_until("the version rises", |cluster| {
+            cluster.server(4).cluster().version() == ClusterVersion::LATEST
         });
     }
 }

@@ -125,9 +125,9 @@ impl LockChecker {
 
     fn check_key(&self, key: &str, before: Option<Held>) -> CheckResult {
         let store = self.machine.databases().find(|it| it.0 == lock_database());
-        let found = store.and_then(|it| it.1.get(key.as_bytes())).map(|it| Held {
-            lease: number(&String::from_utf8_lossy(&it.value)),
-            version: it.version,
+        let found = store.and_then(|it| it.1.get(key.as_bytes())).map(|stored| Held {
+            lease: number(&String::from_utf8_lossy(&stored.value)),
+            version: stored.version,
         });
         let index = self.model.index;
         let expected = self.model.keys.get(key).copied();

@@ -95,7 +95,7 @@ impl Rules<'_> {
         let Role::Leader(_) = self.raft().role() else { return };
         let mut copy = self.raft().clone();
         copy.link_renewed(follower);
-        let probe = copy.take_messages(follower).into_iter().find_map(|it| match it {
+        let probe = copy.take_messages(follower).into_iter().find_map(|message| match message {
             Message::AppendEntries(append) => Some(append.prev.index),
             _ => None,
         });

@@ -27,10 +27,10 @@ impl World {
             return;
         }
         self.record_packets(Some((from, to, &mut batch)));
-        capture(|it| {
+        capture(|replay| {
             for summary in batch {
-                let message = it.recorder.send(self.id(from).0, self.id(to).0, summary);
-                it.recorder.lose(message);
+                let message = replay.recorder.send(self.id(from).0, self.id(to).0, summary);
+                replay.recorder.lose(message);
             }
         });
     }
@@ -40,9 +40,9 @@ impl World {
         &self,
         mut sent: Option<(HostId, HostId, &mut Vec<MessageSummary>)>,
     ) {
-        capture(|it| {
+        capture(|replay| {
             for (number, packet) in self.network.in_flight() {
-                if it.packets.contains_key(&number) {
+                if replay.packets.contains_key(&number) {
                     continue;
                 }
                 let from = self.id(packet.from).0;
@@ -59,9 +59,9 @@ impl World {
                     if is_duplicate {
                         summary.text += " (duplicate)";
                     }
-                    messages.push(it.recorder.send(from, to, summary));
+                    messages.push(replay.recorder.send(from, to, summary));
                 }
-                it.packets.insert(number, messages);
+                replay.packets.insert(number, messages);
             }
         });
     }
@@ -71,9 +71,13 @@ impl World {
         if !self.is_recording {
             return;
         }
-        capture(|it| {
-            for message in it.packets.remove(&number).unwrap_or_default() {
-                if is_lost { it.recorder.lose(message) } else { it.recorder.arrive(message) }
+        capture(|replay| {
+            for message in replay.packets.remove(&number).unwrap_or_default() {
+                if is_lost {
+                    replay.recorder.lose(message)
+                } else {
+                    replay.recorder.arrive(message)
+                }
             }
         });
     }

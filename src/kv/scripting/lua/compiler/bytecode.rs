@@ -152,9 +152,9 @@ impl Prototype<'_> {
 
     /// The length of the longest name that this function, or one nested in it, uses in a call.
     pub(super) fn name_len_max(&self) -> usize {
-        let fields = self.code.iter().filter_map(|it| match it.op() {
-            op::GETGLOBAL => Some(it.bx()),
-            op::GETTABLE | op::SELF => it.c().checked_sub(FIRST_CONSTANT),
+        let fields = self.code.iter().filter_map(|instruction| match instruction.op() {
+            op::GETGLOBAL => Some(instruction.bx()),
+            op::GETTABLE | op::SELF => instruction.c().checked_sub(FIRST_CONSTANT),
             _ => None,
         });
         let fields = fields.filter_map(|index| match self.constants.get(index as usize) {
@@ -233,8 +233,8 @@ impl<'a> Reader<'a> {
             constants: self.list(Self::constant)?,
             functions: self.list(Self::prototype)?,
             lines: self.list(Self::word)?,
-            locals: self.list(|it| {
-                Some(Local { name: it.string()?, start: it.word()?, end: it.word()? })
+            locals: self.list(|reader| {
+                Some(Local { name: reader.string()?, start: reader.word()?, end: reader.word()? })
             })?,
             upvalue_names: self.list(Self::string)?,
             ..Prototype::default()

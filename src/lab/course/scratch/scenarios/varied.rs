@@ -14,14 +14,16 @@ use crate::raft::types::ServerId;
 pub const VARIED: [(Stage, &str, super::Script); 5] = [
     (Stage::Election, "n1 leads, and each follower is unreachable for a while", one_leader),
     (Stage::Replication, "n1 is deposed, gets its log repaired, and leads again", leader_returns),
-    (Stage::Snapshots, "the log of n3 ends one entry before the snapshot of n1", |it| {
-        near_the_snapshot(it, 0)
+    (Stage::Snapshots, "the log of n3 ends one entry before the snapshot of n1", |scenario| {
+        near_the_snapshot(scenario, 0)
     }),
-    (Stage::Snapshots, "the log of n3 ends with the last entry of the snapshot of n1", |it| {
-        near_the_snapshot(it, 1)
-    }),
-    (Stage::Snapshots, "the log of n3 ends one entry after the snapshot of n1", |it| {
-        near_the_snapshot(it, 2)
+    (
+        Stage::Snapshots,
+        "the log of n3 ends with the last entry of the snapshot of n1",
+        |scenario| near_the_snapshot(scenario, 1),
+    ),
+    (Stage::Snapshots, "the log of n3 ends one entry after the snapshot of n1", |scenario| {
+        near_the_snapshot(scenario, 2)
     }),
 ];
 

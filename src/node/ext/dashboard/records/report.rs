@@ -148,8 +148,8 @@ pub fn newer<T: Clone>(items: &VecDeque<T>, after: u64, sequence: fn(&T) -> u64)
 
 /// Appends an event. At a limit it displaces the oldest one of its own rule, if it can.
 pub fn push_event(events: &mut VecDeque<ReportedEvent>, event: ReportedEvent) {
-    let is_alike = |it: &ReportedEvent| {
-        (&it.topic, &it.tag, &it.section) == (&event.topic, &event.tag, &event.section)
+    let is_alike = |other: &ReportedEvent| {
+        (&other.topic, &other.tag, &other.section) == (&event.topic, &event.tag, &event.section)
     };
     if events.iter().filter(|it| is_alike(it)).count() >= REPORT_EVENTS_PER_RULE_MAX {
         events.remove(events.iter().position(is_alike).unwrap_or(0));

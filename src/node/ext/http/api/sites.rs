@@ -107,8 +107,9 @@ impl Sites {
     /// The servers as sources of a Content-Security-Policy, each after a space. That syntax has no
     /// IPv6 addresses and no underscores, so such a host is known only by its port.
     pub fn policy_sources(&self) -> String {
-        let is_label = |it: &str| {
-            !it.is_empty() && it.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+        let is_label = |label: &str| {
+            !label.is_empty()
+                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
         };
         let source = |server @ Authority { host, port }: &Authority| {
             if !host.split('.').all(is_label) {

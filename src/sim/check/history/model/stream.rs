@@ -128,9 +128,11 @@ impl Stream {
                 let existed = self.groups.remove(name).is_some();
                 (flag(existed), existed)
             }
-            ("XACK", [_, name, ids @ ..]) => counted(self.groups.get_mut(name).map_or(0, |it| {
-                ids.iter().filter_map(|id| it.pending.remove(&parse_id(id))).count()
-            })),
+            ("XACK", [_, name, ids @ ..]) => {
+                counted(self.groups.get_mut(name).map_or(0, |group| {
+                    ids.iter().filter_map(|id| group.pending.remove(&parse_id(id))).count()
+                }))
+            }
             ("XREADGROUP", [_, name, consumer, _, count, .., key, start]) => {
                 let visit = Visit { entries: &self.entries, consumer, count: size(count), now_ms };
                 self.groups.get_mut(name).ok_or("NOGROUP")?.read(&visit, key, **start == *b">")
