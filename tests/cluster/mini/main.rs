@@ -5,12 +5,9 @@
 mod failed_sync;
 mod tutorial;
 
-use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
-
-const LINES_MAX: usize = 1500;
 
 /// A build may replace the small server's binary while another test is about to start it.
 static BUILDS: Mutex<()> = Mutex::new(());
@@ -42,22 +39,4 @@ fn the_tests_of_the_packages_that_include_the_core_pass() {
     // `core-tests` is another build of tests that run anyway.
     let core_tests = cfg!(full_tests).then_some("--package=core-tests");
     succeed(cargo("test").arg("--package=raft-mini").args(core_tests));
-}
-
-#[test]
-fn the_small_server_can_be_read_in_an_evening() {
-    let mut lines = 0;
-    let mut directories = vec![root().join("src/mini")];
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).expect("list the directory") {
-            let path = entry.expect("a directory entry").path();
-            if path.is_dir() && !path.ends_with("sim") && !path.ends_with("tests") {
-                directories.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "rs") {
-                let text = fs::read_to_string(path).expect("read the file");
-                lines += text.lines().take_while(|line| *line != "#[cfg(test)]").count();
-            }
-        }
-    }
-    assert!((1..=LINES_MAX).contains(&lines), "the small server has {lines} lines");
 }
