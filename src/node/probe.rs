@@ -7,11 +7,11 @@ use parking_lot::Mutex;
 use crate::kv::bytes::Bytes;
 use crate::kv::store;
 use crate::raft::event::Event;
-use crate::server::blocking::Order;
 use crate::server::executed::Executed;
 use crate::server::gateway::answer::Answered;
 use crate::server::gateway::request::Request;
 use crate::server::gateway::{ClientId, Slot};
+use crate::server::waiters::Order;
 
 #[derive(Default)]
 pub struct Probe(Option<Mutex<Vec<Observation>>>);

@@ -25,7 +25,7 @@
 //! | `apply`, `executed` | how tasks run on the state machine, and their results |
 //! | `invariants` | what must hold between the core, the gateway and the extensions |
 //! | `clock` | the timestamps of entries |
-//! | `blocking`, `redelivery` | pops that wait, and pops whose reply may be lost |
+//! | `waiters`, `pop_ledger` | pops that wait, and pops whose reply may be lost |
 //! | `ext` | everything else. A call into it is marked `// ext::name`, and a reader can skip it |
 //!
 //! # A write
@@ -63,7 +63,6 @@
 //! timestamp. Every state machine expires the key when it applies that entry.
 
 pub(crate) mod apply;
-pub(crate) mod blocking;
 pub(crate) mod bootstrap;
 pub mod clock;
 pub(crate) mod coverage;
@@ -74,10 +73,11 @@ mod handoff;
 mod inputs;
 mod invariants;
 mod outputs;
+pub(crate) mod pop_ledger;
 mod read;
-pub(crate) mod redelivery;
 #[cfg(test)]
 mod tests;
+pub(crate) mod waiters;
 mod write;
 
 use self::clock::LogClock;

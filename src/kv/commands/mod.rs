@@ -7,8 +7,8 @@
 //! | `bits`, `hyperloglog` | structures within a string |
 //! | `geo` | positions within a sorted set |
 //! | `keys`, `expiry`, `scan`, `range`, `sort`, `dump` | the commands on keys of any type |
-//! | `blocking`, `channels`, `settings` | pops that wait, PUBLISH, and replicated settings |
-//! | `redelivery` | popped elements that are held until their client has them |
+//! | `blocking_pops`, `channels`, `settings` | pops that wait, PUBLISH, and replicated settings |
+//! | `settlement` | popped elements that are held until their client has them |
 //! | `leases` | leases and locks |
 //! | `table` | all rows, and their index by name |
 //! | `execute` | from an action to its function |
@@ -30,7 +30,7 @@
 //! - It charges the `Budget` before work or allocation that its arguments do not bound.
 
 mod bits;
-mod blocking;
+mod blocking_pops;
 mod channels;
 mod dump;
 mod execute;
@@ -42,10 +42,10 @@ mod keys;
 mod leases;
 mod list;
 mod range;
-mod redelivery;
 mod scan;
 mod set;
 mod settings;
+mod settlement;
 mod sort;
 mod sorted_set;
 mod stream;
@@ -54,15 +54,15 @@ mod support;
 mod table;
 
 pub(crate) use super::store::SubscriptionKind;
-pub(crate) use blocking::effects::Removal;
-pub(crate) use blocking::{BlockingCall, Demand, Supply};
+pub(crate) use blocking_pops::effects::Removal;
+pub(crate) use blocking_pops::{BlockingCall, Demand, Supply};
 pub(crate) use channels::{
     SENTINEL_CHANNELS, SubscriptionEdit, SubscriptionUpdate, is_sentinel_channel,
 };
 pub(crate) use keys::sampled_key;
 pub(crate) use leases::{LockAttempt, LockRequest};
 pub(crate) use range::after_prefix;
-pub(crate) use redelivery::Settlement;
+pub(crate) use settlement::Settlement;
 pub(super) use stream::StreamRead;
 pub(super) use support::float::{format_double, parse_double};
 pub(crate) use support::{

@@ -5,8 +5,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::support::{Arguments, CommandRow, Flag, Keys, ParseLimits, Parsed, Run, Section, Spec};
 use super::{
-    bits, blocking, channels, dump, expiry, geo, hash, hyperloglog, keys, leases, list, range,
-    redelivery, scan, set, settings, sort, sorted_set, stream, string,
+    bits, blocking_pops, channels, dump, expiry, geo, hash, hyperloglog, keys, leases, list, range,
+    scan, set, settings, settlement, sort, sorted_set, stream, string,
 };
 use crate::kv::access::{AclCategory, KeyAccess};
 use crate::kv::bytes::Bytes;
@@ -27,8 +27,8 @@ const FILES: &[&[CommandRow]] = &[
     scan::COMMANDS,
     sort::COMMANDS,
     channels::COMMANDS,
-    blocking::COMMANDS,
-    redelivery::COMMANDS,
+    blocking_pops::COMMANDS,
+    settlement::COMMANDS,
     stream::COMMANDS,
     settings::COMMANDS,
     dump::COMMANDS,

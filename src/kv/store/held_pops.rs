@@ -1,7 +1,7 @@
 //! The popped elements of one database that may not have reached their clients yet.
 //!
 //! A pop moves its elements here. No command sees them, and they stay until an entry confirms the
-//! pop or returns them. `server/redelivery.rs` decides which of the two happens. A write that would
+//! pop or returns them. `server/pop_ledger.rs` decides which of the two happens. A write that would
 //! have removed an element from its key discards it here, so that a return cannot undo that write.
 //! The table belongs to a database's store, so a flush empties it and SWAPDB moves it.
 

@@ -6,7 +6,7 @@ use super::Origin;
 use crate::kv::commands::Settlement;
 use crate::kv::store::{HeldPops, Host, PopId};
 use crate::raft::types::ServerId;
-use crate::server::redelivery::HELD_MS_MAX;
+use crate::server::pop_ledger::HELD_MS_MAX;
 use crate::server::{Contact, Server};
 use crate::sim::base::{CheckResult, ensure};
 

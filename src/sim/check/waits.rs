@@ -8,8 +8,8 @@ use super::deliveries::DeliveryChecker;
 use crate::kv::StateMachine;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Query, Statement};
-use crate::server::blocking::Order;
 use crate::server::gateway::answer::Answer;
+use crate::server::waiters::Order;
 use crate::sim::base::{CheckResult, HOSTS_MAX, HostId, ensure, id_of};
 use crate::sim::workload::BlockingPop;
 

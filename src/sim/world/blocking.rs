@@ -9,10 +9,10 @@ use super::locks::LockWait;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::commands::BlockingCall;
 use crate::kv::reply::Reply;
-use crate::server::blocking::Order;
 use crate::server::coverage::{self, Branch};
 use crate::server::gateway::answer::Answer;
 use crate::server::gateway::{ClientId, Slot};
+use crate::server::waiters::Order;
 use crate::sim::base::{CheckResult, Feature, HostId, PerTenThousand, Random, id_of, stream};
 use crate::sim::workload::{Emphasis, client_of, line_of};
 

@@ -7,7 +7,7 @@ use super::World;
 use super::links::{Leaving, Purpose, Role};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::leases::LEASE_GRACE_MS;
-use crate::server::blocking::Order;
+use crate::server::waiters::Order;
 use crate::sim::base::{
     CheckResult, Feature, HostId, Micros, PerTenThousand, Random, ensure, id_of, stream,
 };

@@ -11,7 +11,7 @@ use crate::kv::request::encoding::{self, EntryBody};
 use crate::kv::store::{HeldPops, Host, PopId};
 use crate::node::simulated::RedeliverPops;
 use crate::raft::types::{Payload, ServerId};
-use crate::server::redelivery::HELD_MS_MAX;
+use crate::server::pop_ledger::HELD_MS_MAX;
 use crate::sim::base::{CheckResult, Feature, HostId, Micros, Random, TICK, ensure, id_of, stream};
 use crate::sim::check::{Origin, liveness};
 use crate::sim::nemesis::Outage;

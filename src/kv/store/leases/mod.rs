@@ -12,7 +12,7 @@
 //! | `parts` | all of this in a snapshot and in the state hash |
 //!
 //! The commands are in `kv/commands/leases`. The leader advances lease time in
-//! `server/ext/lease_time.rs`, and a client waits for a lock in `server/blocking/lock.rs`.
+//! `server/ext/lease_time.rs`, and a client waits for a lock in `server/waiters/lock.rs`.
 //!
 //! Invariants, between entries:
 //!

@@ -2,7 +2,7 @@
 //! XREADGROUP with BLOCK.
 //!
 //! The command begins once the earlier requests are answered, and no later one is parsed until it
-//! has ended. The server's [`Waiters`](crate::server::blocking::Waiters) decide what happens in
+//! has ended. The server's [`Waiters`](crate::server::waiters::Waiters) decide what happens in
 //! between.
 
 use std::sync::Arc;

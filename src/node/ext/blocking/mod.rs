@@ -23,9 +23,9 @@ use crate::node::clock;
 use crate::node::context::Node;
 use crate::node::probe::Observation;
 use crate::server::Unhealthy;
-use crate::server::blocking::{Order, WaiterRequest, Waiters};
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answered;
+use crate::server::waiters::{Order, WaiterRequest, Waiters};
 
 pub fn start() -> SharedWaiters {
     SharedWaiters {

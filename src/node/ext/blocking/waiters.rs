@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::pipelines::WaitedKeys;
 use crate::node::clock;
 use crate::server::Unhealthy;
-use crate::server::blocking::Waiters;
+use crate::server::waiters::Waiters;
 
 /// A tick that cannot get the lock within this time is skipped.
 const TICK_WAIT_MAX: Duration = Duration::from_millis(1);

@@ -22,7 +22,7 @@ use crate::node::client::connection::View;
 use crate::node::client::reply_queue::ReplyQueue;
 use crate::protocol::{Protocol, Session};
 use crate::server::gateway::Slot;
-use crate::server::redelivery::{HELD_MS_MAX, RENEWED_AFTER_MS};
+use crate::server::pop_ledger::{HELD_MS_MAX, RENEWED_AFTER_MS};
 use crate::transport::send_queue::{HostState, SendQueue};
 
 /// Longer than TCP delays an acknowledgement.

@@ -2,7 +2,7 @@
 //! [`rule`] says which requests that applies to, for each value of `redis.redeliver_pops`.
 //!
 //! The store holds each popped element until this server confirms or returns it, by the rules in
-//! [`server::redelivery`](crate::server::redelivery).
+//! [`server::pop_ledger`](crate::server::pop_ledger).
 //!
 //! | file | contents |
 //! |---|---|
@@ -41,7 +41,7 @@ use crate::node::context::{Node, Setup};
 use crate::node::services::memory::shares::PoolLimit;
 use crate::node::services::stats::scrape::Scrape;
 use crate::node::spawner::LazyThread;
-use crate::server::redelivery::PopLedger;
+use crate::server::pop_ledger::PopLedger;
 use crate::transport::send_queue::SendQueues;
 
 pub fn start(setup: &Setup) -> Redelivery {

@@ -1,7 +1,7 @@
 //! The pop settler: confirms the held pops whose confirmations no other entry has carried, and
 //! returns those that their clients may not have received.
 //!
-//! [`server::redelivery`](crate::server::redelivery) has the rules.
+//! [`server::pop_ledger`](crate::server::pop_ledger) has the rules.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
@@ -20,7 +20,7 @@ use crate::raft::types::{Index, ServerId};
 use crate::server::Unhealthy;
 use crate::server::gateway::ClientId;
 use crate::server::gateway::answer::Answer;
-use crate::server::redelivery::Decisions;
+use crate::server::pop_ledger::Decisions;
 
 const INTERVAL: Duration = Duration::from_millis(50);
 
