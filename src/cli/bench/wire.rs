@@ -2,6 +2,8 @@
 //!
 //! Unlike `client::resp`, this neither blocks nor allocates: one thread drives every connection.
 
+use core::fmt::NumBuffer;
+
 use clap::ValueEnum;
 use serde::Serialize;
 
@@ -142,7 +144,7 @@ fn push_length(output: &mut Vec<u8>, length: usize) {
 
 /// Avoids `write!`, whose overhead is noticeable with deep pipelines.
 pub fn push_decimal(output: &mut Vec<u8>, number: u64) {
-    output.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+    output.extend_from_slice(number.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! key. Its value is `17:a3f0:` followed by the filler from offset `a3f0`, truncated to the length.
 //! A reader can therefore validate a value without a record of the writes.
 
+use core::fmt::NumBuffer;
 use std::time::Instant;
 
 use super::options::Commands;
@@ -125,15 +126,15 @@ impl Workload {
         let is_hash = self.commands == Commands::Hash;
         push_decimal(&mut self.key, if is_hash { number / FIELDS_PER_HASH } else { number });
         let key = &self.key[..];
-        let mut digits = itoa::Buffer::new();
+        let mut digits = NumBuffer::new();
         let words: &[&[u8]] = match (self.commands, is_read) {
             (Commands::Set, false) => &[b"SET", key],
             (Commands::Set, true) => &[b"GET", key],
             (Commands::Queue, false) if is_pop => &[b"LPOP", key],
             (Commands::Queue, false) => &[b"RPUSH", key],
             (Commands::Queue, true) => &[b"LINDEX", key, b"0"],
-            (Commands::Hash, false) => &[b"HSET", key, digits.format(number).as_bytes()],
-            (Commands::Hash, true) => &[b"HGET", key, digits.format(number).as_bytes()],
+            (Commands::Hash, false) => &[b"HSET", key, number.format_into(&mut digits).as_bytes()],
+            (Commands::Hash, true) => &[b"HGET", key, number.format_into(&mut digits).as_bytes()],
             (Commands::Script, _) if is_first => &[b"EVAL", SCRIPT.as_bytes(), b"1", key],
             (Commands::Script, _) => &[b"EVALSHA", self.script_digest.as_bytes(), b"1", key],
         };

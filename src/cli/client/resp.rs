@@ -3,6 +3,7 @@
 //! Replies in RESP2 and in the line protocol start with the same type bytes, so one parser reads
 //! both. It also reads the types of RESP3 that HELLO and the invalidation of keys use.
 
+use core::fmt::NumBuffer;
 use std::io::{self, BufRead, ErrorKind, Read};
 
 /// The longest line of a reply, and its deepest nesting.
@@ -65,7 +66,7 @@ pub(crate) fn encode(words: &[&[u8]], output: &mut Vec<u8>) {
 
 fn encode_length(kind: u8, length: usize, output: &mut Vec<u8>) {
     output.push(kind);
-    output.extend_from_slice(itoa::Buffer::new().format(length).as_bytes());
+    output.extend_from_slice(length.format_into(&mut NumBuffer::new()).as_bytes());
     output.extend_from_slice(b"\r\n");
 }
 

@@ -3,6 +3,7 @@
 //! A small set of integers is packed in numeric order, each in as few bytes as it needs. Any other
 //! member turns it into an ordinary [`Table`] for good.
 
+use core::fmt::NumBuffer;
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::ops::Deref;
@@ -177,8 +178,8 @@ pub(in crate::kv) enum Member<'a> {
 impl Member<'_> {
     fn of_integer(integer: i64) -> Member<'static> {
         let mut digits = [0; DIGITS_MAX];
-        let mut buffer = itoa::Buffer::new();
-        let text = buffer.format(integer);
+        let mut buffer = NumBuffer::new();
+        let text = integer.format_into(&mut buffer);
         let start = DIGITS_MAX - text.len();
         digits[start..].copy_from_slice(text.as_bytes());
         Member::Printed { digits, start: start as u8 }

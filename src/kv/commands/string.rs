@@ -10,6 +10,8 @@ mod bounded;
 mod many;
 mod subsequence;
 
+use core::fmt::NumBuffer;
+
 use super::expiry::{Lifetime, positive_expiry};
 use super::support::float::Extended;
 use super::support::{
@@ -740,7 +742,7 @@ impl Store {
         });
         let Some(number) = current.unwrap_or(Some(0)) else { return Ok(Reply::not_integer()) };
         let Some(sum) = number.checked_add(delta) else { return Ok(Reply::overflow()) };
-        let value = Bytes::from(itoa::Buffer::new().format(sum));
+        let value = Bytes::from(sum.format_into(&mut NumBuffer::new()));
         match current {
             Some(_) => self.modify(entry, key.clone(), value),
             None => self.put(entry, key.clone(), value, None),

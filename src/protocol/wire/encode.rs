@@ -24,6 +24,8 @@
 //! Change     >4 feed :15 key value     (refused by FEED)
 //! ```
 
+use core::fmt::NumBuffer;
+
 use super::line::{self, LineEnd};
 use super::value::Sink;
 use crate::kv::bytes::Bytes;
@@ -56,7 +58,9 @@ impl Protocol {
             (Reply::Ok | Reply::Watched { .. }, _) => {
                 self.encode_simple(b'+', b"OK", sink.buffer())
             }
-            (Reply::Integer(number), _) => self.encode_number(b':', *number, sink.buffer()),
+            (Reply::Integer(number), _) => {
+                self.encode_integer(number.format_into(&mut NumBuffer::new()), sink.buffer());
+            }
             (Reply::Nothing, Resp2) => sink.buffer().extend_from_slice(b"$-1\r\n"),
             (Reply::NullList, Resp2) => sink.buffer().extend_from_slice(b"*-1\r\n"),
             (Reply::Nothing | Reply::NullList, _) => self.encode_simple(b'_', b"", sink.buffer()),
@@ -74,7 +78,9 @@ impl Protocol {
             (Reply::Boolean(holds), Resp3) => {
                 self.encode_simple(b'#', if *holds { b"t" } else { b"f" }, sink.buffer());
             }
-            (Reply::Boolean(holds), _) => self.encode_number(b':', u8::from(*holds), sink.buffer()),
+            (Reply::Boolean(holds), _) => {
+                self.encode_number(b':', usize::from(*holds), sink.buffer())
+            }
             (Reply::Verbatim(it), Resp3) => {
                 self.encode_verbatim(&it.format, &it.text, sink.buffer())
             }
@@ -128,8 +134,12 @@ impl Protocol {
         self.end_line(out);
     }
 
-    pub(super) fn encode_number(self, sigil: u8, number: impl itoa::Integer, out: &mut Vec<u8>) {
-        self.encode_simple(sigil, itoa::Buffer::new().format(number).as_bytes(), out);
+    fn encode_integer(self, digits: &str, out: &mut Vec<u8>) {
+        self.encode_simple(b':', digits.as_bytes(), out);
+    }
+
+    pub(super) fn encode_number(self, sigil: u8, number: usize, out: &mut Vec<u8>) {
+        self.encode_simple(sigil, number.format_into(&mut NumBuffer::new()).as_bytes(), out);
     }
 
     pub(super) fn end_line(self, out: &mut Vec<u8>) {
@@ -207,7 +217,7 @@ impl Protocol {
         }
         self.encode_number(if self == Protocol::Resp3 { b'>' } else { b'*' }, 4, out);
         self.encode_bytes(b"feed", out);
-        self.encode_number(b':', change.index, out);
+        self.encode_integer(change.index.format_into(&mut NumBuffer::new()), out);
         self.encode_bytes(&change.key, out);
         match &change.value {
             Some(value) => self.encode_bytes(value, out),

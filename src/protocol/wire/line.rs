@@ -4,6 +4,8 @@
 //! list of N replies, `>` a change sent by FEED. A value that would be ambiguous or would not fit
 //! on one line is quoted, so no stored byte can end a line and forge a second reply (S95).
 
+use core::fmt::NumBuffer;
+
 use crate::kv::store::Change;
 
 use super::text;
@@ -46,7 +48,7 @@ pub(super) fn encode_change(change: &Change, out: &mut Vec<u8>) {
 
 pub(super) fn encode_feed_line(index: u64, word: &str, arguments: &[&[u8]], out: &mut Vec<u8>) {
     out.push(b'>');
-    out.extend_from_slice(itoa::Buffer::new().format(index).as_bytes());
+    out.extend_from_slice(index.format_into(&mut NumBuffer::new()).as_bytes());
     out.push(b' ');
     out.extend_from_slice(word.as_bytes());
     for argument in arguments {

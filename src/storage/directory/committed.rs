@@ -14,6 +14,7 @@
 //! `rollback.txt` says that a leader did lack such entries. The server does not start while that
 //! file exists, because its log may be the only copy of them.
 
+use core::fmt::NumBuffer;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
@@ -111,11 +112,11 @@ fn encode(entry: EntryId) -> [u8; FILE_BYTES] {
         end += text.len();
     };
     append(r#"{"entry":{"term":"#);
-    append(itoa::Buffer::new().format(entry.term.0));
+    append(entry.term.0.format_into(&mut NumBuffer::new()));
     append(r#","index":"#);
-    append(itoa::Buffer::new().format(entry.index.0));
+    append(entry.index.0.format_into(&mut NumBuffer::new()));
     append(r#"},"crc32":"#);
-    append(itoa::Buffer::new().format(checksum(entry)));
+    append(checksum(entry).format_into(&mut NumBuffer::new()));
     append("}");
     bytes
 }

@@ -1,5 +1,6 @@
 //! INCREX: an increment with bounds and an expiry, as a rate limiter needs it.
 
+use core::fmt::NumBuffer;
 use std::cmp::Ordering;
 
 use super::expiry_option;
@@ -242,7 +243,7 @@ impl Number for i64 {
     }
 
     fn to_text_and_reply(self, _: &Budget) -> Result<(Bytes, Reply), Failure> {
-        Ok((Bytes::from(itoa::Buffer::new().format(self)), Reply::Integer(self)))
+        Ok((Bytes::from(self.format_into(&mut NumBuffer::new())), Reply::Integer(self)))
     }
 }
 

@@ -1,5 +1,6 @@
 //! The lengths and strings that everything else is made of, and the limit on their memory.
 
+use core::fmt::NumBuffer;
 use std::io::{ErrorKind, Read};
 
 use super::lzf;
@@ -72,7 +73,7 @@ impl Allowance {
     }
 
     pub(super) fn decimal(&mut self, integer: i64) -> Result<Vec<u8>, Error> {
-        self.copy(itoa::Buffer::new().format(integer).as_bytes())
+        self.copy(integer.format_into(&mut NumBuffer::new()).as_bytes())
     }
 }
 
