@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use super::ext::backpressure::WaitReason;
 use super::ext::growth::is_small;
 use super::ext::large;
 use super::ext::pause::Pause;
@@ -19,8 +20,8 @@ use crate::server::coverage::{self, Branch};
 pub(super) struct ClientState {
     /// Requests that wait for capacity, in order. They follow those in `queue`.
     pub(super) waiting: VecDeque<(Slot, RequestKind)>,
-    /// The client is in `Backpressure::turns`.
-    pub(super) has_turn: bool,
+    /// Present while the client is in `Backpressure::turns`.
+    pub(super) wait_reason: Option<WaitReason>,
     /// Requests that are admitted but not started, in order.
     pub(super) queue: VecDeque<(Slot, RequestKind)>,
     /// The first request in `queue` is a write that may be slow, and waits for the throttle.

@@ -49,7 +49,7 @@ impl Gateway {
                 Answer::Unknown
             }
             _ if no_leader => Answer::Refused(Refusal::NoLeader { last: self.previous_leader }),
-            Some(Stage::Waiting) => Answer::Refused(self.wait_refusal()),
+            Some(Stage::Waiting) => Answer::Refused(self.wait_refusal(client)),
             _ => Answer::Refused(Refusal::NotInTime),
         }
     }

@@ -57,7 +57,7 @@ impl Gateway {
     /// A client that has lost its turn would wait until its deadline.
     fn check_turns(&self) {
         for (client, state) in &self.clients {
-            let has_turn = state.has_turn && self.backpressure.turns.contains(client);
+            let has_turn = state.wait_reason.is_some() && self.backpressure.turns.contains(client);
             assert!(state.waiting.is_empty() || has_turn, "a waiting client has a turn");
             assert!(
                 !state.is_throttled || self.throttle.turns.contains(client),

@@ -8,7 +8,7 @@ use crate::raft::types::Term;
 use crate::server::StoreStats;
 use crate::server::gateway::{Answer, ClientId, Gateway, Options, Refusal, Slot};
 
-use super::support::{ALICE, BOB, INCARNATION, US, stale_read, write};
+use super::support::{ALICE, BOB, INCARNATION, US, stale_read, ticks, write};
 
 const MIB: u64 = 1024 * 1024;
 const LIMIT_BYTES: u64 = 8 * MIB;
@@ -167,4 +167,26 @@ fn a_write_that_waits_for_the_window_of_its_database_holds_up_no_other_database(
     while gateway.pending_requests() > 0 {
         apply_all(&mut gateway, &mut machine);
     }
+}
+
+#[test]
+fn each_waiting_request_is_refused_for_its_own_reason() {
+    let options =
+        Options { store_bytes_max: LIMIT_BYTES, pending_bytes_max: 100_000, ..Options::default() };
+    let deadline_ticks = options.deadline_ticks;
+    let mut gateway = Gateway::new(US, INCARNATION, options);
+    gateway.observe_leader(Some(US), Term(1));
+    let large = || write(Command::set(key(9), Bytes::from(vec![0; 60_000]), Condition::Always));
+    let waits_for_window = ClientId(8);
+    let waits_for_bytes = ClientId(9);
+    gateway.submit_request(ALICE, Slot(0), large());
+    gateway.submit_request(ALICE, Slot(1), write(extend(0)));
+    gateway.submit_request(waits_for_window, Slot(0), write(extend(1)));
+    gateway.submit_request(waits_for_bytes, Slot(0), large());
+    ticks(&mut gateway, deadline_ticks);
+    let answers = gateway.drain_answers();
+    let answer_to = |client| answers.iter().find(|it| it.client == client).map(|it| &it.answer);
+    assert_eq!(answer_to(waits_for_window), Some(&Answer::Refused(Refusal::NotInTime)));
+    let too_much = Refusal::TooMuchPending { limit_bytes: 100_000 };
+    assert_eq!(answer_to(waits_for_bytes), Some(&Answer::Refused(too_much)));
 }

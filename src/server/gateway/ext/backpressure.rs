@@ -21,10 +21,17 @@ pub(in crate::server::gateway) struct Backpressure {
     pub(in crate::server::gateway) turns: VecDeque<ClientId>,
     /// How long the last write took, not counting its wait for capacity.
     pub(in crate::server::gateway) write_ticks: u64,
-    /// The last request that had to wait did so for the growth window, and not for pending bytes.
-    waits_for_growth: bool,
     /// Present if every connection in `turns` waits only for the window of one of these databases.
+    /// It saves a new request from looking at each of them.
     congested_databases: Option<DatabaseSet>,
+}
+
+/// What the next request of a connection waits for, itself or behind other connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::server::gateway) enum WaitReason {
+    PendingBytes,
+    StoreWindow,
+    DatabaseWindow,
 }
 
 impl Gateway {
@@ -34,21 +41,37 @@ impl Gateway {
     }
 
     pub(in crate::server::gateway) fn must_wait(
-        &mut self,
+        &self,
         client: ClientId,
         footprint: Footprint,
     ) -> bool {
         !(self.has_next_turn(client, footprint) && self.can_admit(footprint))
     }
 
-    /// Whether a request fits now. If not, records why.
-    fn can_admit(&mut self, footprint: Footprint) -> bool {
-        let has_capacity = self.has_capacity(footprint.bytes);
-        let fits = has_capacity && self.fits_growth_window(footprint);
-        if !fits {
-            self.backpressure.waits_for_growth = has_capacity;
+    fn can_admit(&self, footprint: Footprint) -> bool {
+        self.obstacle(footprint).is_none()
+    }
+
+    /// Why a request does not fit now, whoever else waits.
+    fn obstacle(&self, footprint: Footprint) -> Option<WaitReason> {
+        if !self.has_capacity(footprint.bytes) {
+            Some(WaitReason::PendingBytes)
+        } else if !self.fits_growth_window(footprint) {
+            Some(WaitReason::StoreWindow)
+        } else {
+            None
         }
-        fits
+    }
+
+    /// The reason of the first connection that holds up the others. One that waits for the window
+    /// of a database does not.
+    fn first_wait_reason(&self) -> Option<WaitReason> {
+        if self.backpressure.congested_databases.is_some() {
+            return None;
+        }
+        let turns = self.backpressure.turns.iter();
+        let mut reasons = turns.filter_map(|client| self.clients.get(client)?.wait_reason);
+        reasons.find(|reason| *reason != WaitReason::DatabaseWindow)
     }
 
     /// Whether a new request may go ahead of the waiting ones. It may pass the writes of other
@@ -56,9 +79,9 @@ impl Gateway {
     fn has_next_turn(&self, client: ClientId, footprint: Footprint) -> bool {
         self.backpressure.turns.is_empty()
             || self.fits_beside_large(client, footprint.bytes)
-            || self.backpressure.waits_for_growth
-                && self.fits_beside_window(footprint)
+            || self.fits_beside_window(footprint)
                 && self.clients[&client].waiting.is_empty()
+                && self.first_wait_reason() != Some(WaitReason::PendingBytes)
             || self.backpressure.congested_databases.is_some_and(|congested| {
                 (congested & footprint.databases).is_empty()
                     && self.clients[&client].waiting.is_empty()
@@ -71,11 +94,10 @@ impl Gateway {
     }
 
     /// The refusal of a request that has waited too long.
-    pub(in crate::server::gateway) fn wait_refusal(&self) -> Refusal {
-        if self.backpressure.waits_for_growth {
-            Refusal::NotInTime
-        } else {
-            self.too_much_pending()
+    pub(in crate::server::gateway) fn wait_refusal(&self, client: ClientId) -> Refusal {
+        match self.clients[&client].wait_reason {
+            Some(WaitReason::StoreWindow | WaitReason::DatabaseWindow) => Refusal::NotInTime,
+            Some(WaitReason::PendingBytes) | None => self.too_much_pending(),
         }
     }
 
@@ -100,16 +122,30 @@ impl Gateway {
         let state = self.clients.entry(client).or_default();
         state.add_pending(slot, self.now, footprint, Stage::Waiting);
         state.waiting.push_back((slot, request));
-        if !std::mem::replace(&mut state.has_turn, true) {
-            let congested = match self.backpressure.turns.is_empty() {
-                true => Some(DatabaseSet::NONE),
-                false => self.backpressure.congested_databases,
-            };
-            self.backpressure.congested_databases = congested
-                .filter(|congested| self.waits_for_database(footprint, *congested))
-                .map(|congested| congested | footprint.databases);
-            self.backpressure.turns.push_back(client);
+        if state.wait_reason.is_some() {
+            return;
         }
+        let congested = if self.backpressure.turns.is_empty() {
+            Some(DatabaseSet::NONE)
+        } else {
+            self.backpressure.congested_databases
+        };
+        let congested = congested.filter(|it| self.waits_for_database(footprint, *it));
+        let reason = match congested {
+            Some(_) => WaitReason::DatabaseWindow,
+            None => {
+                let reason = self.obstacle(footprint).or_else(|| self.first_wait_reason());
+                reason.unwrap_or(WaitReason::DatabaseWindow)
+            }
+        };
+        self.set_wait_reason(client, reason);
+        self.backpressure.congested_databases = congested.map(|it| it | footprint.databases);
+        self.backpressure.turns.push_back(client);
+    }
+
+    fn set_wait_reason(&mut self, client: ClientId, reason: WaitReason) {
+        let state = self.clients.get_mut(&client).expect("it has a waiting request");
+        state.wait_reason = Some(reason);
     }
 
     /// Admits waiting requests for as long as the next one fits.
@@ -123,30 +159,36 @@ impl Gateway {
                 Some(state.pending.get(*slot)?.footprint)
             });
             if let Some(footprint) = needs.filter(|it| self.waits_for_database(*it, congested)) {
-                self.backpressure.waits_for_growth = true;
+                self.set_wait_reason(client, WaitReason::DatabaseWindow);
                 congested = congested | footprint.databases;
                 position += 1;
                 continue;
             }
-            if needs.is_some_and(|it| !self.can_admit(it)) {
+            if let Some(reason) = needs.and_then(|it| self.obstacle(it)) {
+                self.set_wait_reason(client, reason);
                 return;
             }
             self.backpressure.turns.remove(position);
-            let Some(state) = self.clients.get_mut(&client) else { continue };
+            if !self.clients.contains_key(&client) {
+                continue;
+            }
+            let late_refusal = self.wait_refusal(client);
+            let state = self.clients.get_mut(&client).expect("it was just found");
             let next = state.waiting.pop_front();
-            state.has_turn = !state.waiting.is_empty();
-            if state.has_turn {
+            if state.waiting.is_empty() {
+                state.wait_reason = None;
+            } else {
                 self.backpressure.turns.push_back(client);
             }
             if let Some((slot, request)) = next {
-                self.admit(client, slot, request);
+                self.admit(client, slot, request, late_refusal);
             }
         }
         self.backpressure.congested_databases = (position > 0).then_some(congested);
     }
 
     /// Ends a request's wait. The reasons to refuse it may have changed since it arrived.
-    fn admit(&mut self, client: ClientId, slot: Slot, request: RequestKind) {
+    fn admit(&mut self, client: ClientId, slot: Slot, request: RequestKind, late_refusal: Refusal) {
         let pending = self.clients[&client].pending.get(slot);
         let pending = pending.expect("a waiting request is pending");
         let footprint = pending.footprint;
@@ -154,7 +196,7 @@ impl Gateway {
         let wait_ticks_max = self.wait_ticks_max() + pending.extension_ticks / 2;
         let is_late = self.now - pending.accepted_at > wait_ticks_max;
         if refusal.is_some() || is_late {
-            let refusal = refusal.unwrap_or(self.wait_refusal());
+            let refusal = refusal.unwrap_or(late_refusal);
             return self.answer(client, slot, Answer::Refused(refusal));
         }
         let state = self.clients.get_mut(&client).expect("it has a waiting request");
