@@ -37,6 +37,7 @@
 //! | `storage` | the journal (write-ahead log), snapshots, archives | types of `raft`; `kv` |
 //! | `transport` | connections between servers, and TLS | messages of `raft`, `server` |
 //! | `config` | `cluster.toml`; in `limits`, every bound with its reason | |
+//! | `locks` | mutexes whose order the tests check | |
 //! | `dashboard` | the picture of a cluster, and its pages | `raft` |
 //! | `node` | the threads of the real server | all of the above |
 //! | [`sim`], `lab` | the deterministic simulator; its mutants, exercises | `node`, `server` |
@@ -124,6 +125,7 @@ mod cli;
 mod config;
 mod dashboard;
 mod lab;
+mod locks;
 mod transport;
 
 // The `lab` feature replaces these modules with copies that contain the mutants.

@@ -5,8 +5,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use parking_lot::MutexGuard;
-
 use super::client::Client;
 use super::client::settings::RuntimeSettings;
 use super::context::Node;
@@ -19,6 +17,7 @@ use super::services::memory::loading::Loader;
 use super::services::memory::{loading, pressure};
 use super::shared_server::ApplyBatch;
 use crate::kv::{ReadClock, StateMachine};
+use crate::locks::MutexGuard;
 use crate::raft::types::{Index, SnapshotId};
 use crate::server::ApplyLimits;
 use crate::server::apply::{Task, split_after_hash};

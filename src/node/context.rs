@@ -4,8 +4,6 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use super::client::{Clients, Pollers, RuntimeSettings};
 use super::ext::{
     backups, blocking, client_list, dashboard, disk, faults, feed, http, membership, monitor,
@@ -24,6 +22,7 @@ use crate::config::ServerConfig;
 use crate::config::memory::{MemoryPlan, Pool};
 use crate::kv::StateMachine;
 use crate::kv::store::Host;
+use crate::locks::Mutex;
 use crate::server::Unhealthy;
 use crate::transport::tls::TlsCredentials;
 

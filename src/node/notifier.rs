@@ -12,7 +12,8 @@ use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError, bounded};
-use parking_lot::Mutex;
+
+use crate::locks::Mutex;
 
 /// The sending end. Any number of threads may hold a clone.
 #[derive(Debug)]

@@ -2,10 +2,9 @@
 //!
 //! A real server's probe is off, and each observation then costs one test.
 
-use parking_lot::Mutex;
-
 use crate::kv::bytes::Bytes;
 use crate::kv::store;
+use crate::locks::Mutex;
 use crate::raft::event::Event;
 use crate::server::executed::Executed;
 use crate::server::gateway::answer::Answered;

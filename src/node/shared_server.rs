@@ -17,6 +17,8 @@
 //! - A client connection, then the change buffer, then the clients' budget. A socket's TLS state,
 //!   the polling threads' batch, the ledger of pops and the locks in `node/services/auth` are
 //!   innermost.
+//!
+//! In the tests, [`locks`](crate::locks) panics if any two locks are taken in both orders.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -24,7 +26,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crossbeam_channel::Sender;
-use parking_lot::{Mutex, MutexGuard};
 
 use super::error::{Diverged, ShutdownReason};
 use super::ext::dashboard::records::timeline::Timeline;
@@ -35,6 +36,7 @@ use super::probe::{Observation, Probe};
 use super::services::stats::measurements::{CommitTimer, Measurements};
 use crate::config::limits::APPLY_BYTES_MAX;
 use crate::kv::ReadClock;
+use crate::locks::{Mutex, MutexGuard};
 use crate::node::clock;
 use crate::raft::event::Event;
 use crate::raft::types::{Index, ServerId};

@@ -5,10 +5,9 @@ use std::sync::{Arc, OnceLock};
 use std::thread::{self, Builder};
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use super::error::ServeError;
 use super::logging::sampler::LogSampler;
+use crate::locks::Mutex;
 
 /// Starts a named thread that the server cannot run without.
 pub fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> Result<(), ServeError> {

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crossbeam_channel::Sender;
-use parking_lot::Mutex;
 
 use super::client::{ClientIds, Clients, RuntimeSettings};
 use super::context::{Node, RealOnly, Setup};
@@ -28,6 +27,7 @@ use super::threads::{applier, client_poller, log_writer, sampler, snapshotter, t
 use crate::config::{ConfigError, Password, ServerConfig};
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::store::Host;
+use crate::locks::Mutex;
 use crate::storage::disk::Urgency;
 
 /// What exists before recovery.

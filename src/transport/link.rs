@@ -11,14 +11,13 @@ use std::io;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
-
 use super::channel::Channel;
 use super::fragments::FragmentQueue;
 use super::frame::Notice;
 use super::secure::TlsSession;
 use super::socket;
 use crate::config::limits::{LINK_IDLE_BYTES_MAX, LINK_SEND_MS_MAX};
+use crate::locks::{Mutex, MutexGuard};
 use crate::server::gateway::message::MessageBatch;
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(LINK_SEND_MS_MAX);

@@ -10,7 +10,8 @@ use std::time::Duration;
 use std::{io, thread};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, bounded};
-use parking_lot::Mutex;
+
+use crate::locks::Mutex;
 
 type Addresses = io::Result<Vec<SocketAddr>>;
 

@@ -6,8 +6,9 @@
 use std::io::{self, Read};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 
-use parking_lot::Mutex;
 use socket2::{Domain, Protocol, Socket, Type};
+
+use crate::locks::Mutex;
 
 const AF_NETLINK: i32 = 16;
 const NETLINK_SOCK_DIAG: i32 = 4;

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 
-use crate::source::{assert_none, crate_paths, is_within, module_path, shipped_code};
+use crate::source::{assert_none, crate_paths, is_within, module_path, paths_after, shipped_code};
 
-/// The paths that each layer may use, besides its own, the limits, the naming of servers and the
-/// text of times. `*` is all. A module belongs to the innermost layer that contains it.
-const LAYERS: [(&str, &[&str]); 36] = [
+/// The paths that each layer may use, besides its own, the limits, the locks, the naming of servers
+/// and the text of times. `*` is all. A module belongs to the innermost layer that contains it.
+const LAYERS: [(&str, &[&str]); 37] = [
+    ("locks", &[]),
     ("config::limits", &[]),
     ("config::naming", &[]),
     ("config::times", &[]),
@@ -135,7 +136,7 @@ fn allowed(module: &str, path: &str) -> bool {
     let target = layer_of(path).map_or(path, |(target, _)| target);
     // An edge to a layer does not extend to the layers inside it.
     let leads_there = |edge: &str| is_within(path, edge) && is_within(edge, target);
-    [layer, "config::limits", "config::naming", "config::times"].contains(&target)
+    [layer, "config::limits", "config::naming", "config::times", "locks"].contains(&target)
         || edges.iter().any(|edge| *edge == "*" || leads_there(edge))
 }
 
@@ -167,4 +168,17 @@ fn the_layer_check_parses_use_trees() {
     assert!(allowed("raft", "config::limits::SEGMENT_BYTES") && !allowed("raft", "config::Config"));
     assert!(allowed("sim", "kv::store") && !allowed("sim", "kv::rdb::Reader"));
     assert!(!allowed("config", "node::serve") && allowed("cli", "node::serve"));
+}
+
+/// The order of a lock of `parking_lot` or the standard library would not be checked.
+#[test]
+fn the_server_takes_only_locks_whose_order_is_checked() {
+    let mut violations = Vec::new();
+    for (file, code) in [shipped_code("src/node"), shipped_code("src/transport")].concat() {
+        let is_lock = |path: &String| ["sync::Mutex", "sync::RwLock"].contains(&path.as_str());
+        if code.contains("parking_lot") || paths_after("std::", &code).iter().any(is_lock) {
+            violations.push(format!("{}: use crate::locks", file.display()));
+        }
+    }
+    assert_none(&violations);
 }

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, bounded};
-use parking_lot::Mutex;
 
+use crate::locks::Mutex;
 use crate::server::gateway::ClientId;
 
 /// The threads that wait for a `T`.

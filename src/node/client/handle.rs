@@ -8,9 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
-
 use super::{ClientSocket, Connection, PollEvent, PollQueue};
+use crate::locks::{Condvar, Mutex, MutexGuard};
 use crate::node::clock;
 use crate::node::ext::pubsub::arrival_order::InputTurns;
 use crate::node::ext::redelivery::receipts;

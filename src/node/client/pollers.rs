@@ -12,9 +12,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::{PollQueue, Submission};
+use crate::locks::Mutex;
 use crate::server::Server;
 use crate::server::gateway::ClientId;
 

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use parking_lot::RwLock;
-
 use super::callers::Callers;
 use super::{Client, ClientIds, Connection};
 use crate::config::limits::CONNECTIONS_FOR_OPERATORS;
+use crate::locks::RwLock;
 use crate::node::clock;
 use crate::node::services::memory::slow_reads::SlowReads;
 use crate::server::gateway::answer::{Answer, Answered};

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 
-use parking_lot::Mutex;
-
 use crate::kv::StateMachine;
 use crate::kv::cluster::ClusterVersion;
+use crate::locks::Mutex;
 use crate::node::services::memory::store_limit::SharedStoreLimit;
 use crate::server::executed::StoreStats;
 

@@ -5,7 +5,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{RecvTimeoutError, Sender, bounded};
-use parking_lot::Mutex;
+
+use crate::locks::Mutex;
 
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -9,12 +9,11 @@ use std::mem;
 use std::net::{Shutdown, SocketAddr};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
-
 use super::early_requests::{EarlySession, Input, SET_UP_BYTES_MAX};
 use super::progress::Progress;
 use crate::config::limits::REFUSED_PIPELINE_PAUSE_MS;
 use crate::kv::reply::{Refused, Reply};
+use crate::locks::{Condvar, Mutex};
 use crate::node::client::ClientSocket;
 use crate::node::client::connection::EarlyTraffic;
 use crate::node::services::auth::passwords::Digest;

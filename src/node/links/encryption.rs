@@ -4,8 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use parking_lot::Mutex;
-
+use crate::locks::Mutex;
 use crate::raft::ConnectionId;
 
 /// For each open connection with one peer, whether it is encrypted.

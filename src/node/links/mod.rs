@@ -13,13 +13,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RwLock};
-
 use self::encryption::LinkEncryption;
 use self::outage::Outage;
 use self::presence::Presence;
 use self::round_trip::RoundTrip;
 use super::notifier::{Notifier, poll_until};
+use crate::locks::{Mutex, RwLock};
 use crate::raft::types::ServerId;
 use crate::transport::link::PeerLink;
 

@@ -7,9 +7,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use crate::config::limits::{SAMPLED_LINE_INTERVAL_MS, SAMPLED_LINES_BURST};
+use crate::locks::Mutex;
 
 const LINE_INTERVAL: Duration = Duration::from_millis(SAMPLED_LINE_INTERVAL_MS);
 

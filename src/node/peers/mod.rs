@@ -10,8 +10,6 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RwLock};
-
 use self::addresses::{AddressBook, Cache};
 use super::ext::membership::founding::{Founding, FoundingFacts};
 use super::shared_server::SharedServer;
@@ -19,6 +17,7 @@ use crate::config::limits::ADDRESS_BYTES_MAX;
 use crate::config::naming::place;
 use crate::config::{Addresses, Member, ServerConfig, TlsMode, check_advertised};
 use crate::kv::cluster::{ClusterVersion, IdUse};
+use crate::locks::{Mutex, RwLock};
 use crate::raft::types::ServerId;
 use crate::server::RemovalNotice;
 use crate::storage::directory::{KnownPeers, PeerIncarnation};

@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
+use crate::locks::Mutex;
 use crate::node::eviction_order::EvictionOrder;
 use crate::raft::ConnectionId;
 use crate::transport::socket;

@@ -10,11 +10,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use log::Level;
-use parking_lot::Mutex;
 
 use super::pending_handshakes::PendingHandshakes;
 use crate::config::limits::REFUSAL_LINGER_MS_MAX;
 use crate::config::naming::place;
+use crate::locks::Mutex;
 use crate::node::error::ServeError;
 use crate::node::logging::sampler::{LogSampler, level_if_persistent};
 use crate::node::spawner::spawn;

@@ -4,8 +4,7 @@
 
 use std::time::{Instant, SystemTime};
 
-use parking_lot::{Condvar, Mutex};
-
+use crate::locks::{Condvar, Mutex};
 use crate::raft::message::{InstallSnapshot, Message};
 use crate::raft::types::{Bytes, Index, SnapshotId};
 use crate::storage::disk::RealDisk;

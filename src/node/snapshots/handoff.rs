@@ -6,10 +6,9 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use crate::kv::StateMachine;
 use crate::kv::store::Garbage;
+use crate::locks::Mutex;
 use crate::node::notifier::Notifier;
 use crate::node::services::memory::Memory;
 use crate::node::services::memory::gauge::Gauge;

@@ -27,13 +27,13 @@ use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, RwLock};
 use ring::hmac;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::wire::{self, PROOF, Packet, REFUSAL};
 use super::{HandshakeError, PEER_PROTOCOL_VERSION, Refusal, escape, message, refuse};
+use crate::locks::{Mutex, RwLock};
 use crate::transport::channel::Channel;
 use crate::transport::frame::to_bytes;
 

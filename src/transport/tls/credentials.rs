@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use parking_lot::Mutex;
 use rustls::client::verify_server_name;
 use rustls::client::{Resumption, WantsClientCert};
 use rustls::crypto::{CryptoProvider, ring};
@@ -21,6 +20,7 @@ use super::renewal::Versions;
 use super::verify::PeerVerifier;
 use super::{CertificateInfo, PeerName, TlsError, explain, pem};
 use crate::config::times;
+use crate::locks::Mutex;
 
 /// Where a server's credentials are, and what they are used for.
 #[derive(Clone, Debug)]

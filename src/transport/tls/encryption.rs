@@ -9,10 +9,10 @@ use std::io::{self, BufRead, ErrorKind, Read, Write};
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
-use parking_lot::Mutex;
 use rustls::Connection;
 
 use super::explain;
+use crate::locks::Mutex;
 
 /// The most that is encrypted ahead of what the socket has accepted.
 const CHUNK_BYTES: usize = 32 * 1024;

@@ -3,8 +3,7 @@
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
+use crate::locks::Mutex;
 use crate::raft::types::Index;
 use crate::storage::archive::file::Start;
 

@@ -32,13 +32,12 @@ pub(crate) mod space;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use parking_lot::Mutex;
-
 pub use self::archive_status::ArchiveStatus;
 pub use self::directory::BackupDirectory;
 use self::log_archiver::LogArchiver;
 pub use self::log_directory::LogDirectory;
 pub use self::problems::problems;
+use crate::locks::Mutex;
 use crate::node::context::Setup;
 use crate::node::error::ServeError;
 use crate::node::notifier::notifier;

@@ -13,11 +13,10 @@ pub mod waiters;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use parking_lot::Mutex;
-
 use self::connection::WaitRequest;
 pub use self::waiters::SharedWaiters;
 use crate::kv::request::Annotations;
+use crate::locks::Mutex;
 use crate::node::client::{Client, Connection, Submission, wake_all};
 use crate::node::clock;
 use crate::node::context::Node;

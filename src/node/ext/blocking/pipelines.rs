@@ -16,10 +16,10 @@ use std::sync::atomic::Ordering::{Acquire, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use foldhash::HashSet;
-use parking_lot::RwLock;
 
 use crate::kv::commands::{Flag, Removal};
 use crate::kv::request::{Action, Statement};
+use crate::locks::RwLock;
 use crate::node::client::reply_queue::ReplyQueue;
 use crate::server::gateway::Slot;
 

@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::pipelines::WaitedKeys;
+use crate::locks::Mutex;
 use crate::node::clock;
 use crate::server::Unhealthy;
 use crate::server::waiters::Waiters;

@@ -12,11 +12,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 pub use self::local::{info, reports};
 use self::remote::ClientsRequest;
 use crate::kv::reply::Reply;
+use crate::locks::Mutex;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::node::ext::blocking;

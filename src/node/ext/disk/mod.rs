@@ -9,8 +9,7 @@ pub(crate) mod space;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use parking_lot::Mutex;
-
+use crate::locks::Mutex;
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
 use crate::node::services::problems::Problem;

@@ -26,7 +26,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Receiver;
-use parking_lot::{Condvar, Mutex, RwLock};
 
 use self::crash::Life;
 pub use self::pause::Pace;
@@ -34,6 +33,7 @@ use self::recall::Recall;
 pub use self::state::FaultState;
 use crate::config::limits::{FAULT_OUTAGE_MS_MAX, TICK_MS};
 use crate::config::{RaftSection, ServerConfig};
+use crate::locks::{Condvar, Mutex, RwLock};
 use crate::node::error::ServeError;
 use crate::node::lifecycle::progress::Progress;
 use crate::node::peers::port::PeerPort;

@@ -10,13 +10,13 @@ use std::thread;
 use std::time::Duration;
 
 use crossbeam_channel::{Receiver, Sender, unbounded};
-use parking_lot::Mutex;
 
 use super::change_buffer::{Page, weight};
 use crate::config::memory::Pool;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::store::{Event, Store};
+use crate::locks::Mutex;
 use crate::node::context::{Node, Setup};
 use crate::node::spawner::LazyThread;
 

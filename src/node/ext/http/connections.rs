@@ -9,9 +9,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex};
-
 use super::Response;
+use crate::locks::{Condvar, Mutex};
 use crate::node::client::socket::ClientHost;
 use crate::node::eviction_order::EvictionOrder;
 use crate::transport::socket;

@@ -17,12 +17,11 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use parking_lot::{Mutex, RwLock};
-
 use crate::config::limits::{MONITOR_ARGUMENTS_MAX, MONITOR_REQUEST_BYTES_MAX, MONITORS_MAX};
 use crate::config::memory::Pool;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
+use crate::locks::{Mutex, RwLock};
 use crate::node::context::Setup;
 use crate::node::notifier::Notifier;
 use crate::node::services::memory::shares::PoolLimit;

@@ -23,14 +23,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, AtomicUsize};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 pub use self::index::SubscriberIndex;
 use self::index::{Listener, Requested};
 use crate::config::limits::MESSAGE_OVERHEAD_BYTES;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::store::{Effect, Event, Host};
+use crate::locks::Mutex;
 use crate::node::client::Client;
 use crate::node::clock;
 use crate::node::context::{Node, Setup};

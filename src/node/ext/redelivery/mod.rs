@@ -30,13 +30,12 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock};
 
-use parking_lot::Mutex;
-
 use self::resets::Reset;
 use crate::config::RedeliverPops;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::store::Host;
+use crate::locks::Mutex;
 use crate::node::context::{Node, Setup};
 use crate::node::services::memory::shares::PoolLimit;
 use crate::node::services::stats::scrape::Scrape;

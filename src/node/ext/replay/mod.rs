@@ -8,11 +8,10 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use parking_lot::{Mutex, MutexGuard};
-
 use self::time::ReplayTime;
 use self::watch::ReplayWatch;
 use crate::kv::StateMachine;
+use crate::locks::{Mutex, MutexGuard};
 use crate::node::clock;
 use crate::node::context::Node;
 use crate::raft::types::Index;

@@ -5,8 +5,7 @@
 
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
+use crate::locks::Mutex;
 use crate::server::apply::Task;
 
 /// A snapshot is taken once slow entries, such as scripts, have taken this long to apply.

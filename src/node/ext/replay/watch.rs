@@ -10,8 +10,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
+use crate::locks::Mutex;
 use crate::raft::types::Index;
 use crate::server::apply::Task;
 use crate::storage::directory::{Applying, ApplyingFile};

@@ -9,9 +9,8 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use crate::config::limits::TICK_MS;
+use crate::locks::Mutex;
 use crate::node::context::{Node, Setup};
 use crate::node::error::{RolledBack, ServeError, ShutdownReason};
 use crate::node::notifier::{Notifier, notifier};

@@ -10,13 +10,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
 use log::Level;
-use parking_lot::RwLock;
 
 use crate::config::memory::Pool;
 use crate::kv;
 use crate::kv::request::{ScriptCall, ScriptSource};
 use crate::kv::store::ScriptTable;
 use crate::kv::{StateMachine, StopReason};
+use crate::locks::RwLock;
 use crate::node::client::RuntimeSettings;
 use crate::node::context::Setup;
 use crate::node::logging::sampler::LogSampler;

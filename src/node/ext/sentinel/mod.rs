@@ -21,10 +21,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use parking_lot::Mutex;
-
 use self::master_watch::MasterWatch;
 use self::write_pause::WritePause;
+use crate::locks::Mutex;
 use crate::node::context::Node;
 
 pub fn start() -> Arc<Sentinel> {

@@ -17,11 +17,11 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Receiver, Sender, unbounded};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token, Waker};
-use parking_lot::{Condvar, Mutex};
 
 use super::eviction::{self, Candidates, Group};
 use super::handshake::{Failure, Handshake, Step};
 use crate::config::{ServerConfig, TlsMode};
+use crate::locks::{Condvar, Mutex};
 use crate::node::client::ClientSocket;
 use crate::node::error::ServeError;
 use crate::node::logging::sampler::LogSampler;

@@ -7,11 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
-
 use crate::config::limits::TRACKED_KEY_OVERHEAD_BYTES;
 use crate::kv::bytes::Bytes;
 use crate::kv::reply::InvalidRequest;
+use crate::locks::Mutex;
 use crate::node::prefix_map::{PrefixMap, for_each_match};
 use crate::node::services::memory::shares::PoolLimit;
 use crate::server::gateway::ClientId;

@@ -1,8 +1,7 @@
 //! ACL LOG: this server's recent denied commands and failed attempts.
 
-use parking_lot::Mutex;
-
 use crate::kv::reply::Reply;
+use crate::locks::Mutex;
 use crate::node::shared_server::unix_ms;
 use crate::protocol::acl::{Denial, DenialLog};
 

@@ -14,10 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
-use parking_lot::{Mutex, RwLock};
 
 use crate::kv::bytes::Bytes;
 use crate::kv::users::{DEFAULT_USER, PasswordHash, UserChange, Users};
+use crate::locks::{Mutex, RwLock};
 use crate::protocol::acl::Rights;
 use crate::server::RecoveredUsers;
 

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
+use crate::locks::Mutex;
 use crate::node::client::Client;
 use crate::node::context::Node;
 use crate::server::gateway::ClientId;

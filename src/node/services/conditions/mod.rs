@@ -10,9 +10,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use crate::locks::Mutex;
 use crate::node::clock;
 use crate::node::context::{Node, Setup};
 use crate::node::peers::inquiries::Relayed;

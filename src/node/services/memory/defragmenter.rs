@@ -8,14 +8,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-use parking_lot::MutexGuard;
-
 use super::ServerBytes;
 use super::gauge::Gauge;
 use super::policy::fragmentation::{BACKOFF_FACTOR, Fragmentation, PoolCounts, least_gain_bytes};
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
 use crate::kv::store::DefragmentCursor;
+use crate::locks::MutexGuard;
 use crate::node::context::Node;
 
 /// A fast writer must not fill a small server between two checks.

@@ -8,13 +8,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use std::{mem, thread};
 
-use parking_lot::MutexGuard;
 use thiserror::Error;
 
 use super::gauge::Gauge;
 use super::{ServerBytes, available, pressure};
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
+use crate::locks::MutexGuard;
 use crate::node::context::Node;
 use crate::node::error::{ServeError, ShutdownReason};
 use crate::raft::types::SnapshotId;

@@ -90,7 +90,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use self::budget::ClientBudget;
@@ -102,6 +101,7 @@ use self::slow_reads::SlowReads;
 use crate::config::limits::LOG_TAIL_BYTES;
 use crate::config::memory::Pool;
 use crate::kv::StateMachine;
+use crate::locks::Mutex;
 use crate::node::client::Clients;
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;

@@ -4,10 +4,9 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
 use super::policy::pacing::{FULL_PAUSE, Headroom};
 use crate::config::limits::APPLY_BYTES_MAX;
+use crate::locks::Mutex;
 use crate::node::context::Node;
 use crate::server::apply::Task;
 

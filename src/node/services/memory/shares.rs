@@ -9,9 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicIsize, AtomicUsize};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use crate::config::memory::{MemoryPlan, POOLS, Pool};
+use crate::locks::Mutex;
 use crate::node::clock;
 
 /// What the pools know of each other.

@@ -13,10 +13,9 @@ pub mod peers;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use self::changes::Changes;
 use crate::config::limits::REPORT_LOCK_MS_MAX;
+use crate::locks::Mutex;
 use crate::node::context::Node;
 use crate::node::services::stats::scrape::{Scrape, Value};
 pub(crate) use crate::protocol::introspect::{Problem, Severity};

@@ -11,10 +11,10 @@ mod stale_reads;
 use std::mem;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Condvar, Mutex, MutexGuard};
 use thiserror::Error;
 
 use crate::config::limits::TICK_MS;
+use crate::locks::{Condvar, Mutex, MutexGuard};
 use crate::node::clock;
 use crate::node::context::{Node, Setup};
 use crate::node::services::problems::Problem;

@@ -6,11 +6,11 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Instant;
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::disk_space::SpaceReport;
 use super::percentiles::Percentiles;
+use crate::locks::Mutex;
 use crate::node::logging::histogram::Histogram;
 use crate::raft::Raft;
 use crate::raft::event::Event;

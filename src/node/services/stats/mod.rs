@@ -29,14 +29,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use self::percentiles::Percentiles;
 pub use self::rates::Rates;
 use self::requests::RequestStats;
 pub use self::slow_log::SlowLog;
 use crate::config::limits::DATABASES;
 use crate::kv::StateMachine;
+use crate::locks::Mutex;
 use crate::node::context::Setup;
 
 pub fn start(setup: &Setup) -> Arc<Stats> {

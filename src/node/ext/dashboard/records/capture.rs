@@ -7,12 +7,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::tail::{self, Item};
 use crate::dashboard::{EntrySummary, ServerState};
 use crate::kv::request::encoding;
+use crate::locks::Mutex;
 use crate::raft::types::{Entry, EntryId};
 use crate::server::Server;
 

@@ -4,11 +4,11 @@ use std::mem::take;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use parking_lot::{Condvar, Mutex};
 use serde::Serialize;
 
 use super::report::{self, Position, Report, newer};
 use super::store::{Recent, Selection};
+use crate::locks::{Condvar, Mutex};
 use crate::transport::dial::Inquirer;
 
 /// The state of a server's process, as far as the picture is concerned.

@@ -19,14 +19,13 @@ pub mod timeline;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use self::capture::{Capture, Captures};
 use self::mirror::Mirror;
 use self::report::{Sample, unix_time_ms};
 use self::store::LatestStores;
 use self::timeline::Timeline;
 use crate::dashboard::Narration;
+use crate::locks::Mutex;
 use crate::node::services::memory::PoolReport;
 use crate::server::Server;
 

@@ -7,13 +7,13 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::config::limits::REPORT_INTERVAL_MS_MIN;
 use crate::kv::StateMachine;
 use crate::kv::preview::PreviewedKey;
 use crate::kv::shown::Shown;
+use crate::locks::Mutex;
 use crate::protocol::acl::Rights;
 
 const REPORT_KEYS_MAX: usize = 32;

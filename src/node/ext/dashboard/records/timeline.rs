@@ -10,10 +10,9 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::report::{self, Position, ReportedEvent, ReportedMessage, unix_time_ms};
 use crate::dashboard::{MessageSummary, Narration};
+use crate::locks::Mutex;
 use crate::node::logging::sampler::LeakyBucket;
 use crate::raft::Raft;
 use crate::raft::event::Event;

@@ -17,7 +17,6 @@ mod versions;
 
 use std::collections::{BTreeSet, HashMap};
 
-use parking_lot::Mutex;
 use thiserror::Error;
 
 use self::queue::{EventQueue, Queued};
@@ -26,6 +25,7 @@ use crate::config::limits::DATABASES;
 use crate::kv::bytes::Bytes;
 use crate::kv::database::Database;
 use crate::kv::store::{Effect, Event};
+use crate::locks::Mutex;
 use crate::node::prefix_map::{PrefixMap, for_each_match};
 use crate::node::services::memory::shares::PoolLimit;
 use crate::server::Unhealthy;

@@ -9,9 +9,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 use super::Call;
+use crate::locks::Mutex;
 use crate::node::client::socket::ClientHost;
 use crate::node::context::Node;
 use crate::node::ext::http::Response;

@@ -11,12 +11,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Sender, bounded};
-use parking_lot::Mutex;
 
 use super::inquiries::InquiryReply;
 use super::lost_data::BackupReport;
 use crate::config::limits::INQUIRY_ROUND_MS_MAX;
 use crate::kv::roster::Record;
+use crate::locks::Mutex;
 use crate::server::bootstrap::{Answer, Former, Inquiry, Target};
 use crate::transport::dial::{self, DialError};
 use crate::transport::frame::to_bytes;

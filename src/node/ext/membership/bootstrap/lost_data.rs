@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::config::naming::{self, configured_cluster};
 use crate::config::{ServerConfig, shell_word};
+use crate::locks::Mutex;
 use crate::server::bootstrap::{Target, escape};
 use crate::storage::archive::{Reach, names};
 use crate::storage::directory::Origin;

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-
 use super::inquiries::{self, InquiryReply};
 use super::lost_data::BackupReport;
 use super::undecided::Undecided;
 use crate::config::check_address;
+use crate::locks::Mutex;
 use crate::node::peers::port::PeerService;
 use crate::transport::frame::to_bytes;
 use crate::transport::handshake::HandshakeError;

@@ -2,8 +2,7 @@
 
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
+use crate::locks::Mutex;
 use crate::raft::types::ServerId;
 use crate::server::bootstrap::{Answer, Bootstrap, Decision, Inquiry, Setup, Target};
 

@@ -18,13 +18,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-
 use super::for_roster;
 use crate::config::naming::{configured_cluster, place};
 use crate::config::{Addresses, ClusterConfig, ServerConfig};
 use crate::kv::cluster::IdUse;
 use crate::kv::roster::Roster;
+use crate::locks::Mutex;
 use crate::node::context::{Node, Setup};
 use crate::node::error::ServeError;
 use crate::node::links::Links;

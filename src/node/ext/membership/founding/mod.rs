@@ -12,12 +12,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use rule::{Conflict, Founder, Stage, suspends};
 
 use crate::config::limits::FOUNDING_DELAY_MS;
 use crate::kv::request::encoding::{self, EntryBody};
 use crate::kv::users::UserChange;
+use crate::locks::Mutex;
 use crate::node::shared_server::SharedServer;
 use crate::raft::types::{Index, Payload, ServerId};
 use crate::server::Server;

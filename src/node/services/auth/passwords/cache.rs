@@ -7,12 +7,12 @@ use std::collections::HashMap;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use parking_lot::Mutex;
 use ring::hmac;
 use subtle::ConstantTimeEq;
 
 use super::{Digest, Parameters};
 use crate::kv::users::{PasswordHash, Users};
+use crate::locks::Mutex;
 use crate::node::services::auth::passwords;
 
 /// A keyed digest of a password and a context. Clients cannot compute it.

@@ -5,9 +5,8 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use parking_lot::{Condvar, Mutex};
-
 use crate::config::limits::{HASH_QUEUE_MAX, HASH_QUEUE_PER_REQUESTER_MAX};
+use crate::locks::{Condvar, Mutex};
 use crate::node::client::socket::ClientHost;
 
 /// Work that computes a slow hash.

@@ -38,8 +38,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::Instant;
 
-use parking_lot::Mutex;
-
 pub use self::account::Account;
 use self::waiters::Waiters;
 use super::gauge::Gauge;
@@ -48,6 +46,7 @@ use super::policy::copies_bytes;
 use super::shares::PoolLimit;
 use super::socket_buffers::SocketBuffers;
 use crate::kv::bytes::Bytes;
+use crate::locks::Mutex;
 use crate::node::notifier::Notifier;
 use crate::server::gateway::ClientId;
 

@@ -15,12 +15,11 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Instant;
 
-use parking_lot::{Condvar, Mutex};
-
 use super::gauge::Gauge;
 use super::policy::Measured;
 use super::shares::PoolLimit;
 use crate::config::memory::Pool;
+use crate::locks::{Condvar, Mutex};
 use crate::node::client::connection::answers::SlowRead;
 use crate::node::client::{Client, Connection};
 use crate::node::clock;

@@ -9,11 +9,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI64, AtomicUsize};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use parking_lot::Mutex;
-
 use crate::config;
 use crate::kv::bytes::Bytes;
 use crate::kv::commands::{Secrets, is};
+use crate::locks::Mutex;
 use crate::protocol::commands::CommandId;
 
 /// Stands for an argument that may be a password.
