@@ -91,6 +91,7 @@ build() {
     if [[ ! -e $target/${mode/quick/debug}/raft-server ]]; then
         echo "The first run compiles the server, which takes several minutes. With --mini, a small" \
             "server starts in about half a minute." >&2 || true
+        echo "Meanwhile, open the lessons in a browser: $root/src/docs/learn/lessons.html" >&2 || true
     fi
     # bash handles a signal at once only while it waits for a background job. With -m the job has a
     # process group of its own, so that the compilers can be stopped with it.

@@ -25,6 +25,7 @@ pub mod config {
 pub mod dashboard {
     pub use crate::dashboard::{
         Condition, LinkView, MessageId, MessageSummary, Narration, Recorder, ServerState,
+        lessons_page,
     };
     pub mod assets {
         pub use crate::dashboard::assets::FILES;

@@ -77,6 +77,7 @@ pub const FILES: &[(&str, &str)] = files! {
     "replay/drawing.js"
     "replay/frames.js"
     "replay/history.js"
+    "replay/lessons-page.js"
     "replay/lessons.js"
     "replay/main.js"
     "replay/messages.js"

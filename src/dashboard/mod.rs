@@ -9,7 +9,7 @@
 //! | `message.rs`, `gateway_message.rs` | what is shown of a message |
 //! | `narration.rs` | a sentence for each event, with its rule and its section of the paper |
 //! | `recording.rs` | a run as a list of steps |
-//! | `page.rs` | a recording as one self-contained page |
+//! | `page.rs` | a recording, or all lessons, as one self-contained page |
 //! | `assets.rs` | the files of `web/` |
 //! | `web/` | the pages. `web/shared/types.js` describes the JSON |
 
@@ -25,6 +25,7 @@ mod tests;
 
 pub use self::message::MessageSummary;
 pub use self::narration::Narration;
+pub use self::page::lessons_page;
 pub use self::recording::{Condition, LinkView, MessageId, RecordedViolation, Recorder, Recording};
 pub(crate) use self::state::is_clock_entry;
 pub use self::state::{EntrySummary, ServerState};

@@ -1,4 +1,4 @@
-//! A recording as one HTML page that needs no other file.
+//! A recording, or all lessons, as one HTML page that needs no other file.
 //!
 //! The page runs the same modules as the dashboard. An import map gives each a `data:` URL, and
 //! their relative imports, which such a URL cannot resolve, become the names in that map.
@@ -10,8 +10,6 @@ use serde::Serialize;
 
 use super::{Recording, assets};
 
-const ENTRY: &str = "replay/main.js";
-
 /// How the paths of the style sheets start. The list of assets has them in this order too.
 const STYLES: [&str; 3] = ["styles/base", "styles/picture", "styles/replay"];
 
@@ -22,16 +20,28 @@ const POLICY: &str = "default-src 'none'; script-src 'unsafe-inline' data:; \
 impl Recording {
     /// A page that plays this recording, and makes no request.
     pub fn to_html(&self) -> String {
-        let title = self.title.replace('&', "&amp;").replace('<', "&lt;");
-        let is_style = |path: &str| STYLES.iter().any(|start| path.starts_with(start));
-        let styles = assets::FILES.iter().filter(|(path, _)| is_style(path));
-        let styles: String = styles.map(|(_, text)| *text).collect();
-        let mut modules = BTreeMap::new();
-        add_module(ENTRY, &mut modules);
-        let import_map = script_data(&BTreeMap::from([("imports", modules)]));
-        let recording = script_data(self);
-        format!(
-            r#"<!doctype html>
+        page(&self.title, "replay/main.js", "recording", self)
+    }
+}
+
+/// A page that lists and plays the lessons, and makes no request. `files` has the contents of each
+/// file of `web/lessons/`, by its name without the extension.
+pub fn lessons_page(files: &BTreeMap<&str, serde_json::Value>) -> String {
+    page("Raft", "replay/lessons-page.js", "lessons", files)
+}
+
+/// The module `entry` finds its data in the element with the id `data_id`.
+fn page(title: &str, entry: &str, data_id: &str, data: &impl Serialize) -> String {
+    let title = title.replace('&', "&amp;").replace('<', "&lt;");
+    let is_style = |path: &str| STYLES.iter().any(|start| path.starts_with(start));
+    let styles = assets::FILES.iter().filter(|(path, _)| is_style(path));
+    let styles: String = styles.map(|(_, text)| *text).collect();
+    let mut modules = BTreeMap::new();
+    add_module(entry, &mut modules);
+    let import_map = script_data(&BTreeMap::from([("imports", modules)]));
+    let data = script_data(data);
+    format!(
+        r#"<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
@@ -42,14 +52,13 @@ impl Recording {
 <style>
 {styles}</style>
 <script type="importmap">{import_map}</script>
-<script type="application/json" id="recording">{recording}</script>
-<script type="module">import '{ENTRY}';</script>
+<script type="application/json" id="{data_id}">{data}</script>
+<script type="module">import '{entry}';</script>
 </head>
-<body><noscript>This replay needs JavaScript.</noscript></body>
+<body><noscript>This page needs JavaScript.</noscript></body>
 </html>
 "#
-        )
-    }
+    )
 }
 
 fn text_of(path: &str) -> &'static str {

@@ -28,12 +28,14 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 /// The scripts also record the dashboard's lessons.
 #[path = "../../src/dashboard"]
 mod dashboard {
+    mod assets;
     mod message;
     mod narration;
+    mod page;
     mod recording;
     mod state;
 
-    pub use self::{message::*, narration::*, recording::*, state::*};
+    pub use self::{message::*, narration::*, page::*, recording::*, state::*};
 }
 
 #[path = "../../src/config"]

@@ -1,4 +1,5 @@
-//! Turns the scripts in `lessons/` into the dashboard's lessons, in `src/dashboard/web/lessons/`.
+//! Turns the scripts in `lessons/` into the dashboard's lessons, in `src/dashboard/web/lessons/`,
+//! and into the page `src/docs/learn/lessons.html`.
 //!
 //! A lesson's first comment is its title with the section of the paper in parentheses, and then one
 //! sentence. Every other comment is a caption for the state that the commands before it have
@@ -17,6 +18,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{env, fs};
 
+use raft_server::internals::dashboard::lessons_page;
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
@@ -48,7 +50,7 @@ fn the_lessons_are_what_the_core_does_with_their_scripts() {
     let root = Path::new(crate::ROOT);
     let scripts = root.join("tests/raft/scripts/lessons");
     assert_eq!(scripts_below(&scripts).len(), LESSONS.len(), "each script is in LESSONS");
-    let mut files = Vec::new();
+    let mut contents = BTreeMap::new();
     let mut index = Vec::new();
     for name in LESSONS {
         let script = fs::read_to_string(scripts.join(format!("{name}.txt"))).expect("a script");
@@ -56,19 +58,21 @@ fn the_lessons_are_what_the_core_does_with_their_scripts() {
         let title = &recording["title"];
         let summary = &recording["summary"];
         index.push(json!({"name": name, "title": title, "section": section, "summary": summary}));
-        files.push((name, to_lines(&recording)));
+        contents.insert(name, recording);
     }
-    files.push(("index", to_lines(&Value::Array(index))));
+    contents.insert("index", Value::Array(index));
 
+    let mut files = vec![("src/docs/learn/lessons.html".to_owned(), lessons_page(&contents))];
+    for (name, json) in &contents {
+        files.push((format!("src/dashboard/web/lessons/{name}.json"), to_lines(json) + "\n"));
+    }
     let mut stale = Vec::new();
-    for (name, json) in files {
-        let file = format!("src/dashboard/web/lessons/{name}.json");
-        let json = json + "\n";
-        if fs::read_to_string(root.join(&file)).is_ok_and(|recorded| recorded == json) {
+    for (file, text) in files {
+        if fs::read_to_string(root.join(&file)).is_ok_and(|recorded| recorded == text) {
             continue;
         }
         match env::var_os("UPDATE_GOLDEN") {
-            Some(_) => fs::write(root.join(file), json).expect("a lesson can be rewritten"),
+            Some(_) => fs::write(root.join(file), text).expect("a lesson can be rewritten"),
             None => stale.push(file),
         }
     }
