@@ -87,11 +87,13 @@ fn the_ticket_counter_continues_after_a_failover() {
     };
 
     let mut servers = Vec::from(["1", "2", "3"].map(start));
-    let (leader, first) = ask_leader(clients, "TAKE");
+    let (leader, first) = ask_leader(clients, "TAKE ana");
     assert_eq!(first, ":1");
     servers.remove(leader);
-    assert_eq!(ask_leader(clients, "TAKE").1, ":2");
-    assert_eq!(ask_leader(clients, "LAST").1, ":2");
+    assert_eq!(ask_leader(clients, "LAST").1, "+ana");
+    assert_eq!(ask_leader(clients, "TAKE 'Bo Li'").1, ":2");
+    assert_eq!(ask_leader(clients, "LAST").1, "+Bo Li");
+    assert!(ask_leader(clients, "TAKE").1.ends_with("usage: TAKE owner"));
 }
 
 #[test]

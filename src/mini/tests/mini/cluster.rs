@@ -119,6 +119,10 @@ impl Cluster {
         }
     }
 
+    pub fn process_id(&self, id: usize) -> u32 {
+        self.processes[id - 1].as_ref().expect("the server runs").id()
+    }
+
     /// Cuts one server off from the others, or with `None` heals the network.
     pub fn isolate(&self, id: Option<usize>) {
         self.isolated.store(id.unwrap_or(0), SeqCst);

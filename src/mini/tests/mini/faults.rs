@@ -184,3 +184,46 @@ fn a_counter_is_linearizable_through_kills_and_partitions() {
     });
     assert_eq!(BTreeSet::from_iter(&results).len(), results.len(), "two increments got one value");
 }
+
+/// Follows the tour, with sockets in place of netcat, and with this cluster's ports and leader.
+#[test]
+fn the_deposed_leader_of_the_tour_does_not_answer_from_its_store() {
+    let tour = include_str!("../../../docs/learn/tour.md");
+    let (_, section) = tour.split_once("### A deposed leader").expect("the heading");
+    let (_, block) = section.split_once("```console\n").expect("a code block");
+    let mut lines = block.lines().take_while(|line| *line != "```");
+    let cluster = Cluster::start("kv");
+    let mut old_leader = None;
+    let mut waiting = None;
+    while let Some(line) = lines.next() {
+        let words: Vec<&str> = line.split(' ').collect();
+        match (&words[1..], old_leader) {
+            (["kill", signal, ..], Some(id)) => {
+                let process = cluster.process_id(id).to_string();
+                let status =
+                    Command::new("sh").args(["-c", "kill $0 $1", signal, &process]).status();
+                assert!(status.expect("start a shell").success());
+            }
+            (["echo", request @ .., "|", "nc", _, _, "7001"], None) => {
+                let (id, reply) = cluster.ask_leader(&request.join(" "));
+                assert_eq!(Some(reply.as_str()), lines.next());
+                old_leader = Some(id);
+            }
+            (["echo", request @ .., "|", "nc", _, _, "7002"], Some(paused)) => {
+                let mut others = SERVERS.into_iter().filter(|id| *id != paused).cycle();
+                let reply = wait_for("a new leader", || {
+                    let reply = cluster.client(others.next()?).ask(&request.join(" "));
+                    (!is_refusal(&reply)).then_some(reply)
+                });
+                assert_eq!(Some(reply.as_str()), lines.next());
+            }
+            (["echo", request @ .., "|", "nc", _, _, "7001", "&"], Some(paused)) => {
+                waiting.insert(cluster.client(paused)).send(&request.join(" ")).expect("send");
+            }
+            _ => panic!("the test does not know this step: {line}"),
+        }
+    }
+    let reply = waiting.expect("a read was sent").reply().expect("a reply");
+    // On a busy machine, the old leader may have won another election before it reads the request.
+    assert!(is_refusal(&reply) || reply == "+green", "{reply}");
+}
