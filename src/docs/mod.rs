@@ -16,6 +16,7 @@ macro_rules! chapters {
 chapters! {
     tour = "learn/tour.md",
     tour_product = "learn/tour-product.md",
+    tour_job = "learn/tour-job.md",
     glossary = "learn/glossary.md",
     lab = "learn/lab.md",
     dashboard = "learn/dashboard.md",

@@ -158,7 +158,8 @@ fn the_command_reference_matches_the_command_table() {
 /// A row of the tour's tables is `` | `function` | [`name`](file) | … ``.
 #[test]
 fn every_function_of_the_tour_is_in_its_file() {
-    let tour = read("src/docs/learn/tour.md") + &read("src/docs/learn/tour-product.md");
+    let pages = ["tour", "tour-product", "tour-job"];
+    let tour = pages.map(|page| read(&format!("src/docs/learn/{page}.md"))).concat();
     let row = |line: &str| {
         let (function, rest) = line.strip_prefix("| `")?.split_once("` | [")?;
         let (file, _) = rest.split_once("](../../")?.1.split_once(')')?;
