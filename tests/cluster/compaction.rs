@@ -1,6 +1,7 @@
 //! Snapshots, log compaction and rolling restarts. Tiny thresholds make the servers compact all the
 //! time.
 
+use std::assert_matches;
 use std::fs;
 use std::time::{Duration, Instant};
 
@@ -261,16 +262,13 @@ fn raft_transfer_moves_leadership() {
     let term = cluster.status(leader).expect("a running server").term;
     let mut client = cluster.client(follower);
     let refused = client.request(&format!("RAFT TRANSFER {follower}"));
-    assert!(
-        matches!(&refused, Answer::Refused(text) if text.starts_with("-NOTLEADER")),
-        "{refused:?}"
-    );
+    assert_matches!(&refused, Answer::Refused(text) if text.starts_with("-NOTLEADER"));
     let mut client = cluster.client(leader);
     let unknown = client.request("RAFT TRANSFER 9");
-    assert!(matches!(&unknown, Answer::Done(text) if text.starts_with("-ERR")), "{unknown:?}");
+    assert_matches!(&unknown, Answer::Done(text) if text.starts_with("-ERR"));
     let since = Instant::now();
     let started = client.request(&format!("RAFT TRANSFER {follower}"));
-    assert!(matches!(&started, Answer::Done(text) if text.starts_with('+')), "{started:?}");
+    assert_matches!(&started, Answer::Done(text) if text.starts_with('+'));
     wait_for("the target leads", LEADER_TIMEOUT, || (cluster.leader() == follower).then_some(()));
     println!("transferred within {:?}", since.elapsed());
     let status = cluster.status(follower).expect("a running server");

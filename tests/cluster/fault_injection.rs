@@ -1,6 +1,7 @@
 //! The teaching commands: RAFT STEPDOWN, FAULT, WHY and EXPLAIN. FAULT simulates partitions inside
 //! the servers, so these tests need no root.
 
+use std::assert_matches;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -41,7 +42,7 @@ fn stepdown_causes_an_election() {
     let follower = cluster.follower();
     let term = cluster.status(leader).expect("a running server").term;
     let refused = cluster.client(follower).request("RAFT STEPDOWN");
-    assert!(matches!(&refused, Answer::Refused(it) if it.starts_with("-NOTLEADER")), "{refused:?}");
+    assert_matches!(&refused, Answer::Refused(it) if it.starts_with("-NOTLEADER"));
     assert!(reply(&cluster, leader, "RAFT STEPDOWN").starts_with('+'));
     cluster.wait_for_log(leader, "reason=\"its operator asked\"");
     assert_eq!(cluster.client(follower).retry("INCR n"), ":1");

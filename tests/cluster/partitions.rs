@@ -2,6 +2,7 @@
 //!
 //! These tests need root and iproute2: `cargo test --test cluster -- --ignored partitions::`.
 
+use std::assert_matches;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -259,7 +260,7 @@ fn a_rejoining_follower_does_not_depose_the_leader() {
     let leader = cluster.leader();
     let before = term(&cluster); // may have changed meanwhile
     network.heal();
-    assert!(matches!(cluster.client(leader).request("SET rejoined yes"), Answer::Done(_)));
+    assert_matches!(cluster.client(leader).request("SET rejoined yes"), Answer::Done(_));
     let commit = cluster.status(leader).expect("the leader's status").commit;
     wait_for("the follower catches up", LEADER_TIMEOUT, || {
         cluster.status(follower).filter(|status| status.applied >= commit)
@@ -282,7 +283,7 @@ fn one_cut_link_causes_at_most_one_election() {
         .client((1..=3).find(|id| ![leader, follower].contains(id)).expect("a third server"));
     while Instant::now() < end {
         let answer = client.request("INCR through-the-third");
-        assert!(matches!(answer, Answer::Done(_)), "the third server serves: {answer:?}");
+        assert_matches!(answer, Answer::Done(_), "the third server serves: {answer:?}");
         std::thread::sleep(Duration::from_millis(50));
     }
     let after = term(&cluster);
@@ -307,7 +308,7 @@ fn a_large_entry_on_a_slow_link_causes_no_election() {
             let set = format!("SET large {}", "x".repeat(1_000_000));
             let answer =
                 Client::with_protocol(Protocol::Resp, vec![cluster.address(id)]).request(&set);
-            assert!(matches!(&answer, Answer::Done(it) if it == "+OK"), "server {id}: {answer:?}");
+            assert_matches!(&answer, Answer::Done(it) if it == "+OK", "server {id}: {answer:?}");
         }
         let after = term(&cluster);
         if after == before { Ok(()) } else { Err(format!("from term {before} to {after}")) }
@@ -329,7 +330,7 @@ fn a_link_that_flaps_costs_at_most_an_election() {
     for _ in 0..50 {
         network.cut_both(leader, follower);
         let answer = client.request("INCR n");
-        assert!(matches!(answer, Answer::Done(_)), "the third server serves: {answer:?}");
+        assert_matches!(answer, Answer::Done(_), "the third server serves: {answer:?}");
         std::thread::sleep(Duration::from_millis(50));
         network.heal();
         std::thread::sleep(Duration::from_millis(50));

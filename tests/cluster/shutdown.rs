@@ -1,5 +1,6 @@
 //! How a server exits: on signals, on a disk error, and on a panic.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use raft_server::internals::server::gateway::message::MessageBatch;
@@ -183,10 +184,7 @@ fn a_panic_in_one_thread_exits_the_process() {
         };
         let frame =
             MessageBatch { raft: vec![Message::AppendEntries(message)], gateway: Vec::new() };
-        assert!(matches!(
-            link.lock_if_up().expect("a connected link").send_batch(&frame),
-            Sent::All
-        ));
+        assert_matches!(link.lock_if_up().expect("a connected link").send_batch(&frame), Sent::All);
     }
     assert_eq!(cluster.wait_exit(1, LEADER_TIMEOUT).code(), Some(1));
     let message = cluster.log_text(1);

@@ -1,6 +1,7 @@
 //! Tests the linearizability checker against brute force, and on histories with deliberate
 //! anomalies (S27, S70, S71).
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -295,10 +296,10 @@ fn a_lost_write_is_rejected() {
         done(1, (2, 3), set("y"), Outcome::Done),
         done(2, (4, 5), Action::Get, value("x")),
     ];
-    assert!(matches!(check(&history), Verdict::Violation(_)));
+    assert_matches!(check(&history), Verdict::Violation(_));
     let mut later = counter_history(400, 3);
     later.retain(|operation| operation.call != 2000); // an increment is now unexplained
-    assert!(matches!(check(&later), Verdict::Violation(_)));
+    assert_matches!(check(&later), Verdict::Violation(_));
 }
 
 /// S71: a request that was sent again and applied twice.
@@ -309,12 +310,12 @@ fn a_doubled_increment_is_rejected() {
         done(1, (0, 1), increment(), Outcome::Integer(1)),
         done(1, (2, 3), increment(), Outcome::Integer(3)),
     ];
-    assert!(matches!(check(&history), Verdict::Violation(_)));
+    assert_matches!(check(&history), Verdict::Violation(_));
     // Another client's unknown increment explains 3, but cannot be counted twice to explain 4.
     history.push(open(2, 0, increment()));
     check(&history).expect_linearizable();
     history.push(done(3, (4, 5), Action::Get, value("4")));
-    assert!(matches!(check(&history), Verdict::Violation(_)));
+    assert_matches!(check(&history), Verdict::Violation(_));
 }
 
 /// S70: an operation with an unknown outcome may take effect at any time after its call, or never,
@@ -335,9 +336,9 @@ fn an_unknown_outcome_stays_open() {
     twice.push(done(2, (1002, 1003), set("y"), Outcome::Done));
     check(&twice).expect_linearizable();
     twice.push(done(2, (1004, 1005), Action::Get, value("x")));
-    assert!(matches!(check(&twice), Verdict::Violation(_)));
+    assert_matches!(check(&twice), Verdict::Violation(_));
     let early = [done(2, (0, 1), Action::Get, value("x")), open(1, 2, set("x"))];
-    assert!(matches!(check(&early), Verdict::Violation(_)));
+    assert_matches!(check(&early), Verdict::Violation(_));
 }
 
 #[test]
@@ -354,7 +355,7 @@ fn multi_key_commands_are_checked_per_key() {
     history.push(get(bytes("a"), Outcome::Nothing));
     check(&history).expect_linearizable();
     history.push(get(bytes("b"), value("2")));
-    assert!(matches!(check(&history), Verdict::Violation(v) if v.key == bytes("b")));
+    assert_matches!(check(&history), Verdict::Violation(v) if v.key == bytes("b"));
 }
 
 #[test]
@@ -431,7 +432,7 @@ fn check_long_histories() -> [Duration; 2] {
         });
         history[position.expect("there are reads")].outcome = Some(value("never written"));
         let start = Instant::now();
-        assert!(matches!(check(&history), Verdict::Violation(_)));
+        assert_matches!(check(&history), Verdict::Violation(_));
         println!("{keys} keys: accepted in {accepted:?}, rejected in {:?}", start.elapsed());
         accepted
     })

@@ -1,5 +1,7 @@
 //! Recordings of simulated runs.
 
+use std::assert_matches;
+
 use raft_server::internals::sim::plan::bootstrap_seed;
 use raft_server::internals::sim::run::{record, record_minimized, run_seed};
 use raft_server::sim::{Options, run};
@@ -57,7 +59,7 @@ fn a_recording_that_starts_late_says_what_is_missing() {
     let options = Options { break_at: Some(900), ..Options::default() };
     // The assertion fails between events, and an event such as a connection takes two steps.
     let last = run_seed(&options, 7).0.steps;
-    assert!(matches!(last, 900 | 901), "{last}");
+    assert_matches!(last, 900 | 901, "{last}");
     for (from_step, first) in [(800, 800), (u64::MAX, last - 50)] {
         let shown = format!("steps {first} to {last} of {last}");
         let recording = record(&options, 7, Some(from_step)).recording;

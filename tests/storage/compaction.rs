@@ -2,6 +2,8 @@
 //! while the segments it covers are removed, and while it replaces the log. Recovery must find no
 //! gap and lose nothing that was acknowledged. Rows of `scenarios.md`: S34–S38, S42.
 
+use std::assert_matches;
+
 use raft_server::internals::storage::disk::{
     Cuts, Disk, Files, MemoryDisk, RecordingDisk, Throttle, Urgency,
 };
@@ -485,7 +487,7 @@ fn a_gap_between_snapshot_and_log_is_refused() {
         assert!(recovered.entries.is_empty());
         assert!(open(&disk, id(index, term)).expect("again").entries.is_empty());
         let refused = open(&disk, id(10, 1)).expect_err("the log begins after the newer snapshot");
-        assert!(matches!(refused, JournalError::Damaged { .. }), "{refused}");
+        assert_matches!(refused, JournalError::Damaged { .. }, "{refused}");
     }
 }
 
@@ -564,7 +566,7 @@ fn replaced_entries_keep_no_segment() {
         run_all_tasks(&mut journal).expect("in-memory I/O");
         assert!(disk.read(&segment_name(replaced)).is_err(), "it stays, restarts={restarts}");
         // This snapshot can no longer be matched against the log.
-        assert!(matches!(start(id(4, 1)), Err(JournalError::Damaged { .. })));
+        assert_matches!(start(id(4, 1)), Err(JournalError::Damaged { .. }));
         let (mut journal, recovered) = start(id(5, 2)).expect("it covers what is missing");
         assert_eq!(recovered.entries, [entry(6, 2), entry(7, 2), entry(8, 2)]);
         journal.append_and_sync(&write(3, 8..=9)).expect("in-memory I/O");

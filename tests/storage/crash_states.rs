@@ -3,6 +3,8 @@
 //! or zeroed. Recovery must return exactly what was acknowledged, with or without the one write in
 //! flight. Rows of `scenarios.md`: S28, S29, S33–S36, S41–S43.
 
+use std::assert_matches;
+
 use raft_server::internals::storage::disk::{Cuts, Disk, Files, RecordingDisk};
 use raft_server::internals::storage::journal::recovery::{self, Recovered};
 use raft_server::internals::storage::journal::reserve::{Reservation, Reserved};
@@ -124,7 +126,7 @@ fn run(disk: RecordingDisk, steps: &[Step], allowed: Allowed, reserves: bool) ->
         if history.take(step, &mut journal).is_err() {
             // A poisoned journal acknowledges nothing, even though the disk works again (S34).
             if let Some(poisoned) = &mut journal {
-                assert!(matches!(poisoned.seal(), Err(JournalError::Poisoned)));
+                assert_matches!(poisoned.seal(), Err(JournalError::Poisoned));
             }
             if !history.now().created {
                 history.take(&Step::Create, &mut journal).expect("only one operation fails");

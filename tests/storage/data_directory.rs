@@ -2,6 +2,7 @@
 //! S20 clones, S43 interrupted init, S44 lost disks, S46 two processes, S47 unsafe directories, S97
 //! modes.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
@@ -57,15 +58,15 @@ fn a_data_directory_belongs_to_one_server() {
     let path = parent.path().join("1");
     let expected = expected();
     let missing = DataDirectory::open(&path, &expected);
-    assert!(matches!(missing, Err(DirectoryError::NotInitialized { .. })));
+    assert_matches!(missing, Err(DirectoryError::NotInitialized { .. }));
     init(&path, &expected).expect("an empty directory");
-    assert!(matches!(init(&path, &expected), Err(DirectoryError::AlreadyInitialized(_))));
+    assert_matches!(init(&path, &expected), Err(DirectoryError::AlreadyInitialized(_)));
     fs::remove_file(path.join("identity.json")).expect("as an interrupted init leaves it");
     init(&path, &expected).expect("init can be rerun");
     let other = ExpectedIdentity { server_id: ServerId(2), ..expected.clone() };
-    assert!(matches!(DataDirectory::open(&path, &other), Err(DirectoryError::NotOurs { .. })));
+    assert_matches!(DataDirectory::open(&path, &other), Err(DirectoryError::NotOurs { .. }));
     let directory = DataDirectory::open(&path, &expected).expect("the test owns the directory");
-    assert!(matches!(DataDirectory::open(&path, &expected), Err(DirectoryError::Locked { .. })));
+    assert_matches!(DataDirectory::open(&path, &expected), Err(DirectoryError::Locked { .. }));
     let options = Options::new(directory.identity().journal_id, 5);
     let disk = directory.journal_disk().expect("it exists");
     let (mut journal, _) = recovery::open(disk, options, SnapshotId::NONE).expect("it is new");
@@ -94,14 +95,14 @@ fn a_data_directory_belongs_to_one_server() {
     drop(directory);
     // A used journal without its identity is not an interrupted init.
     fs::remove_file(path.join("identity.json")).expect("the file exists");
-    assert!(matches!(init(&path, &expected), Err(DirectoryError::NotEmpty { .. })));
+    assert_matches!(init(&path, &expected), Err(DirectoryError::NotEmpty { .. }));
     fs::remove_file(path.join("snapshots/x")).expect("the file exists");
-    assert!(matches!(init(&path, &expected), Err(DirectoryError::NotEmpty { .. })));
+    assert_matches!(init(&path, &expected), Err(DirectoryError::NotEmpty { .. }));
     // Nor is a used journal whose first segment is gone, too.
     let first = path.join("journal/00000001.seg");
     let second = path.join("journal/00000002.seg");
     fs::rename(first, second).expect("the file exists");
-    assert!(matches!(init(&path, &expected), Err(DirectoryError::NotEmpty { .. })));
+    assert_matches!(init(&path, &expected), Err(DirectoryError::NotEmpty { .. }));
 }
 
 /// S43: wherever `init` is interrupted, startup either finds a complete directory or refuses. In
@@ -177,7 +178,7 @@ fn an_init_interrupted_early_can_be_rerun() {
                 set_mode(&path.join(directory), 0o700);
             }
         }
-        assert!(matches!(start(&path), Err(DirectoryError::NotInitialized { .. })));
+        assert_matches!(start(&path), Err(DirectoryError::NotInitialized { .. }));
         init(&path, &expected()).expect("init can be rerun");
         start(&path).expect("it is complete now");
     }
@@ -189,7 +190,7 @@ fn an_init_interrupted_early_can_be_rerun() {
 fn only_an_old_format_gets_a_missing_snapshots_directory() {
     let (_parent, path) = initialized();
     fs::remove_dir(path.join("snapshots")).expect("the test owns the directory");
-    assert!(matches!(start(&path), Err(DirectoryError::Damaged { .. })));
+    assert_matches!(start(&path), Err(DirectoryError::Damaged { .. }));
     let file = path.join("identity.json");
     let mut old = without_checksum(&file);
     old["format"] = 1.into();
@@ -293,7 +294,7 @@ fn an_unsafe_directory_gets_a_warning_and_a_read_only_one_is_refused() {
     let assert_warns = |path: &Path, name: &str| {
         let warnings = directory::warnings(path);
         DataDirectory::open(path, &expected()).expect("permissions do not stop a server");
-        assert!(matches!(&warnings[..], [only] if only.contains(name)), "{name:?}: {warnings:?}");
+        assert_matches!(&warnings[..], [only] if only.contains(name), "{name:?}: {warnings:?}");
     };
     for name in [
         "",
@@ -336,7 +337,7 @@ fn an_unsafe_directory_gets_a_warning_and_a_read_only_one_is_refused() {
     let (_parent, path) = initialized();
     set_mode(&path.join("tmp"), 0o500);
     let _ = fs::create_dir(path.join("tmp/probe")); // only root can
-    assert!(matches!(start(&path), Err(DirectoryError::Io { .. })));
+    assert_matches!(start(&path), Err(DirectoryError::Io { .. }));
 }
 
 /// S20, S44: a flipped bit must change neither the identity nor the known peers. Startup needs both
@@ -370,7 +371,7 @@ fn every_flipped_bit_of_the_small_files_is_refused_or_harmless() {
     fs::remove_file(&file).expect("the test owns the directory");
     start(&path).expect("there is a copy");
     fs::remove_file(&copy).expect("the test owns the directory");
-    assert!(matches!(start(&path), Err(DirectoryError::Damaged { .. })));
+    assert_matches!(start(&path), Err(DirectoryError::Damaged { .. }));
     fs::write(&file, bytes).expect("the test owns the directory");
     set_mode(&file, 0o600);
     let file = path.join("identity.json");
@@ -422,7 +423,7 @@ fn a_membership_without_checksum_is_verified_once() {
     fs::write(&file, without_checksum(&file).to_string()).expect("the test owns the directory");
     let longer = ExpectedIdentity { membership: (1..=3).map(ServerId).collect(), ..expected() };
     let refused = DataDirectory::open(&path, &longer);
-    assert!(matches!(refused, Err(DirectoryError::NotOurs { what: "the membership", .. })));
+    assert_matches!(refused, Err(DirectoryError::NotOurs { what: "the membership", .. }));
     start(&path).expect("the file says the same");
     DataDirectory::open(&path, &longer).expect("another server may join");
 }
@@ -433,5 +434,5 @@ fn a_damaged_name_of_the_checksum_is_damage() {
     let file = path.join("identity.json");
     let text = fs::read_to_string(&file).expect("the test owns the directory");
     fs::write(&file, text.replace("crc32", "brc32")).expect("the test owns the directory");
-    assert!(matches!(start(&path), Err(DirectoryError::Damaged { .. })));
+    assert_matches!(start(&path), Err(DirectoryError::Damaged { .. }));
 }

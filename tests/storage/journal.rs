@@ -3,6 +3,7 @@
 //! flipped bits, S33 unsynced bytes, S34 failed sync, S35 partial write, S36 lost names, S41
 //! interrupted truncation, S42 rotation, S98 crafted files.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::io::{self, BufRead};
 use std::rc::Rc;
@@ -162,15 +163,15 @@ fn missing_and_foreign_segments_are_refused() {
     for segment in 2..filled().1.segment() {
         let (disk, _) = filled();
         disk.remove(&segment_name(segment)).expect("in-memory I/O");
-        assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })));
+        assert_matches!(open(&disk), Err(JournalError::Damaged { .. }));
     }
     let (disk, _) = filled();
     let other = Options { journal_id: 1, ..OPTIONS };
-    assert!(matches!(
+    assert_matches!(
         recovery::open(disk, other, SnapshotId::NONE),
         Err(JournalError::Damaged { .. })
-    ));
-    assert!(matches!(open(&MemoryDisk::new()), Err(JournalError::Damaged { .. })));
+    );
+    assert_matches!(open(&MemoryDisk::new()), Err(JournalError::Damaged { .. }));
 }
 
 /// S33–S36: whichever operation fails and whatever the crash keeps, recovery returns every
@@ -284,7 +285,7 @@ fn a_newer_format_is_not_reported_as_corruption() {
     batch::finish(&later, &mut bytes[..header.batch_bytes()]);
     disk.overwrite(&segment_name(1), bytes);
     let error = open(&disk).expect_err("refused");
-    assert!(matches!(error, JournalError::UnknownFormat { found: 4, known: 3, .. }), "{error}");
+    assert_matches!(error, JournalError::UnknownFormat { found: 4, known: 3, .. }, "{error}");
 }
 
 /// S28: any file is truncated at any byte. In a closed segment this is detected; of the newest, a
@@ -378,12 +379,12 @@ fn crafted_records_are_refused() {
         let mut payload = Vec::new();
         records.iter().for_each(|record| encode(record, &mut payload));
         craft(&disk, &payload);
-        assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })), "{records:?}");
+        assert_matches!(open(&disk), Err(JournalError::Damaged { .. }), "{records:?}");
     }
     // A command that claims 2^62 bytes.
     let disk = created();
     craft(&disk, &[2, 1, 1, 1, 255, 255, 255, 255, 255, 255, 255, 255, 63]);
-    assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })));
+    assert_matches!(open(&disk), Err(JournalError::Damaged { .. }));
 }
 
 /// An intact batch from a diverged copy of the directory is not mistaken for a torn write.
@@ -399,7 +400,7 @@ fn a_segment_of_a_clone_is_refused() {
         journal.append_and_sync(&write(1, 1..=1)).expect("no fault is injected");
     }
     disk.overwrite(&segment_name(2), clone.read(&segment_name(2)).expect("in-memory I/O"));
-    assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })));
+    assert_matches!(open(&disk), Err(JournalError::Damaged { .. }));
 }
 
 proptest! {

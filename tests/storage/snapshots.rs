@@ -2,6 +2,7 @@
 //! with the journal. Rows of `scenarios.md`: S35 full disk, S36 lost names, S38 truncated and
 //! corrupt files, S39 names, S98 crafted files.
 
+use std::assert_matches;
 use std::io;
 
 use proptest::prelude::*;
@@ -112,10 +113,10 @@ fn a_snapshot_returns_what_was_written() {
         let offset = receiver.stored_bytes();
         let chunk = newest.chunk(offset, 11).expect("it is open");
         let early = receiver.store(offset + 1, &chunk);
-        assert!(matches!(early, Err(SnapshotError::Misplaced { .. })));
+        assert_matches!(early, Err(SnapshotError::Misplaced { .. }));
         receiver.store(offset, &chunk).expect("in-memory I/O");
         let again = receiver.store(offset, &chunk);
-        assert!(matches!(again, Err(SnapshotError::Misplaced { .. })));
+        assert_matches!(again, Err(SnapshotError::Misplaced { .. }));
     }
     assert!(newest.chunk(newest.length_bytes(), 11).expect("it is open").is_empty());
     let received = receiver.finish().expect("the file is complete");
@@ -298,12 +299,12 @@ fn an_unexpected_snapshot_is_refused() {
     ] {
         let follower = MemoryDisk::new();
         let refused = receive(&follower, options, id, bytes, length);
-        assert!(matches!(refused, Err(SnapshotError::Damaged { .. })), "{refused:?}");
+        assert_matches!(refused, Err(SnapshotError::Damaged { .. }));
         assert!(follower.list().expect("in-memory I/O").is_empty());
     }
     let follower = MemoryDisk::new();
     let more = receive(&follower, options(), id(9, 2), &bytes, length - 1);
-    assert!(matches!(more, Err(SnapshotError::Misplaced { .. })));
+    assert_matches!(more, Err(SnapshotError::Misplaced { .. }));
 }
 
 /// A leader with corrupt memory may write a file that has valid checksums but cannot be loaded. If
@@ -324,7 +325,7 @@ fn an_unloadable_snapshot_is_not_published() {
     let mut receiver = snapshots.receive(id(9, 2), bytes.len() as u64).expect("in-memory I/O");
     receiver.store(0, &bytes).expect("in-memory I/O");
     let refused = state_file::install(receiver);
-    assert!(matches!(refused, Err(StateFileError::State { .. })), "{refused:?}");
+    assert_matches!(refused, Err(StateFileError::State { .. }));
     assert_eq!(follower.list().expect("in-memory I/O"), [file_name(before.last)]);
     let (_, found) = open(follower);
     state_file::load(&found.newest.expect("the file exists")).expect("it can be loaded");
@@ -339,7 +340,7 @@ fn an_existing_snapshot_is_not_replaced() {
     assert_eq!(take(&snapshots, id(9, 2)).expect("it is the same").id(), id(9, 2));
     let other = Header { state_hash: 1, ..header(id(9, 2)) };
     let differs = snapshots.begin(other).expect("in-memory I/O").finish();
-    assert!(matches!(differs, Err(SnapshotError::Differs { .. })));
+    assert_matches!(differs, Err(SnapshotError::Differs { .. }));
     assert_eq!(bytes_of(&disk, id(9, 2)), before);
     assert_eq!(disk.list().expect("in-memory I/O").len(), 2);
 }
@@ -353,7 +354,7 @@ fn a_newer_format_is_not_reported_as_corruption() {
     format::finish(0, Kind::Header, &mut frame);
     disk.overwrite(&file_name(id(9, 2).last), frame);
     let error = Snapshots::open(disk, options()).expect_err("refused");
-    assert!(matches!(error, SnapshotError::UnknownFormat { found: 2, known: 1, .. }), "{error}");
+    assert_matches!(error, SnapshotError::UnknownFormat { found: 2, known: 1, .. }, "{error}");
 }
 
 /// S35: each operation in turn fails once, and no file is left over.
@@ -374,7 +375,7 @@ fn a_failed_snapshot_changes_nothing_and_the_next_succeeds() {
         let snapshots = begin(&disk);
         disk.fail_at(failing);
         let failed = take(&snapshots, id(9, 2));
-        assert!(matches!(failed, Err(SnapshotError::Io { .. })), "operation {failing}");
+        assert_matches!(failed, Err(SnapshotError::Io { .. }), "operation {failing}");
         assert_eq!(disk.files(), before, "operation {failing}");
         let newest = take(&snapshots, id(10, 2)).expect("only one operation fails");
         snapshots.keep_only(&newest).expect("only one operation fails");
@@ -446,7 +447,7 @@ fn the_item_size_limit_is_exact() {
     assert_eq!(reader.next_item().expect("the data is intact"), Some(&b"small"[..]));
     let mut writer = snapshots.begin(header(id(2, 1))).expect("in-memory I/O");
     let too_long = writer.item(&vec![3; SNAPSHOT_ITEM_BYTES_MAX + 1]);
-    assert!(matches!(too_long, Err(SnapshotError::ItemTooLong(_))));
+    assert_matches!(too_long, Err(SnapshotError::ItemTooLong(_)));
     assert!(writer.item(b"small").is_ok() || disk.list().expect("in-memory I/O").len() == 1);
     assert!(writer.finish().is_err());
     assert_eq!(disk.list().expect("in-memory I/O").len(), 1);

@@ -1,5 +1,6 @@
 //! SCAN and KEYS, including scans of a changing keyspace.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
@@ -103,7 +104,7 @@ fn a_page_is_bounded() {
         let Reply::List(reply) = in_transaction(&mut server, scan(usize::MAX)) else { panic!() };
         let expected =
             if version < since::LARGE_LISTINGS { SCAN_KEYS_MAX } else { 3 * SCAN_KEYS_MAX };
-        assert!(matches!(&reply[1], Reply::List(keys) if keys.len() == expected));
+        assert_matches!(&reply[1], Reply::List(keys) if keys.len() == expected);
         let pairs = (0..QUERY_WORK_MAX).map(|number| (bytes(&format!("-{number}")), bytes("v")));
         server.write(Command::SetMany { pairs: pairs.collect(), if_absent: false });
         for (count, is_deferred) in [(QUERY_WORK_MAX, false), (QUERY_WORK_MAX + 1, true)] {
@@ -173,7 +174,7 @@ fn keys_returns_every_match_or_an_error() {
                 0,
                 V1_REPLY_BYTES_MAX,
             );
-            assert!(matches!(asked, ReadResult::Slow(_)), "KEYS is always deferred");
+            assert_matches!(asked, ReadResult::Slow(_), "KEYS is always deferred");
             server.query(Query::Keys { pattern: bytes(pattern) })
         };
         let count = |outcome| match outcome {

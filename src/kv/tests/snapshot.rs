@@ -1,5 +1,7 @@
 //! Snapshots: a restored state behaves like the original, and corrupt snapshots are rejected.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::strategies::write_of;
@@ -125,7 +127,7 @@ fn the_pairs_of_a_snapshot_are_those_of_its_state() {
         }
         let error =
             contents(7, &[0xFF], &mut |_| Ok::<(), RestoreError>(())).expect_err("no record");
-        assert!(matches!(error, RestoreError::Damaged { item: 7, .. }), "{error}");
+        assert_matches!(error, RestoreError::Damaged { item: 7, .. }, "{error}");
     }
 }
 

@@ -1,5 +1,7 @@
 //! String commands, and the limits on values and replies.
 
+use std::assert_matches;
+
 use super::*;
 use crate::config::limits::{
     FLUSHED_KEYS_MAX, QUERY_WORK_MAX, RANGE_BYTES_MAX, RANGE_PAIRS_MAX, V1_REPLY_BYTES_MAX,
@@ -162,7 +164,7 @@ fn large_replies_are_refused() {
 
         let mut mget = |keys| server.query(Query::GetMany { keys: vec![bytes("a"); keys] });
         let keys_max = V1_REPLY_BYTES_MAX / half.len();
-        assert!(matches!(mget(keys_max), Reply::List(list) if list.len() == keys_max));
+        assert_matches!(mget(keys_max), Reply::List(list) if list.len() == keys_max);
         assert_eq!(mget(keys_max + 1), Reply::reply_too_big(V1_REPLY_BYTES_MAX));
 
         for number in 0..RANGE_PAIRS_MAX + 1 {
@@ -178,7 +180,7 @@ fn a_range_returns_at_least_one_pair() {
     for mut server in versions().map(Server::at) {
         server.write(set("k", &"x".repeat(V1_VALUE_BYTES_MAX)));
         let query = Query::Range { from: bytes(""), to: None, limit: RangeLimit::First(10) };
-        assert!(matches!(server.query(query), Reply::List(list) if list.len() == 2));
+        assert_matches!(server.query(query), Reply::List(list) if list.len() == 2);
     }
 }
 

@@ -214,6 +214,8 @@ fn is_undecided(raft: &Raft, term: Term) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use crossbeam_channel::bounded;
 
     use super::*;
@@ -239,7 +241,7 @@ mod tests {
             has_unfinished_work: &mut || false,
         };
         let result = stop_gracefully(&harness.server, &clients, hooks, &reasons);
-        assert!(matches!(result, Err(ServeError::Journal(JournalError::Poisoned))));
+        assert_matches!(result, Err(ServeError::Journal(JournalError::Poisoned)));
         assert!(start.elapsed() < SHUTDOWN_TIMEOUT);
     }
 }

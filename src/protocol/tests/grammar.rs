@@ -1,5 +1,7 @@
 //! The request that each command parses into. Lines and arrays give the same result.
 
+use std::assert_matches;
+
 use crate::kv::commands::Section;
 use crate::kv::reply::Reply;
 use crate::kv::request::{Action, Command, Query};
@@ -111,7 +113,7 @@ fn limits_and_open_bounds_are_part_of_the_request() {
     };
     assert_eq!(value_bytes_max, super::server::VALUE_BYTES_MAX as u64);
     let range = action("PREFIX \"\\xff\\xff\"\n");
-    assert!(matches!(range, Action::Query(Query::Range { to: None, .. })), "{range:?}");
+    assert_matches!(range, Action::Query(Query::Range { to: None, .. }));
 }
 
 #[test]

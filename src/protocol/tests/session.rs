@@ -1,5 +1,7 @@
 //! The state of a connection: protocol, name, transaction, watched keys and feed.
 
+use std::assert_matches;
+
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::database::Database;
@@ -131,10 +133,7 @@ fn watching_a_key_again_uses_no_more_memory() {
     let mut held = 0;
     for round in 0..20_000 {
         let result = next(&mut client, "WATCH a\n");
-        assert!(
-            matches!(result, Step::Execute(ClientRequest::Watch { .. })),
-            "{round}: {result:?}"
-        );
+        assert_matches!(result, Step::Execute(ClientRequest::Watch { .. }), "{round}: {result:?}");
         client.complete_watch(Some((5, vec![true])));
         held = if round == 0 { client.held_bytes() } else { held };
     }
@@ -158,7 +157,7 @@ fn a_failed_watch_fails_exec() {
         assert_eq!(reply, "-EXECABORT Transaction discarded because WATCH failed.\r\n");
         next(&mut client, "MULTI\n");
         next(&mut client, "INCR n\n");
-        assert!(matches!(next(&mut client, "EXEC\n"), Step::Execute(_)), "only the next one");
+        assert_matches!(next(&mut client, "EXEC\n"), Step::Execute(_), "only the next one");
     }
 }
 
@@ -478,19 +477,19 @@ fn a_watch_that_was_too_big_fails_the_next_exec() {
         for typed in ["MULTI\n", "SET k v\n"] {
             next(&mut client, typed);
         }
-        assert!(matches!(next(&mut client, "EXEC\n"), Step::Execute(ClientRequest::Write(_))));
+        assert_matches!(next(&mut client, "EXEC\n"), Step::Execute(ClientRequest::Write(_)));
     }
 }
 
 #[test]
 fn a_refused_feed_leaves_the_connection_as_it_was() {
     let mut client = session();
-    assert!(matches!(
+    assert_matches!(
         next(&mut client, "FEED a\n"),
         Step::Execute(ClientRequest::Server(ServerCommand::Feed(_)))
-    ));
+    );
     client.cancel_feed();
-    assert!(matches!(next(&mut client, "GET a\n"), Step::Execute(ClientRequest::Read(_))));
+    assert_matches!(next(&mut client, "GET a\n"), Step::Execute(ClientRequest::Read(_)));
 }
 
 /// These commands do not touch the store, but each has its place in the reply to EXEC.

@@ -1,5 +1,6 @@
 //! Three servers that lose one frame on an open connection.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, btree_map};
 
 use super::cluster::{Cluster, Setup};
@@ -38,7 +39,7 @@ impl Load {
         self.ticks += ticks as u64;
         for id in 1..=3 {
             for Answered { client, answer, .. } in self.cluster.server(id).drain_answers() {
-                assert!(matches!(answer, Answer::Done(_)), "{answer:?}");
+                assert_matches!(answer, Answer::Done(_));
                 let submitted = self.submitted.remove(&(id, client)).expect("it has a request");
                 self.longest = self.longest.max(self.ticks - submitted);
             }

@@ -1,5 +1,7 @@
 //! Pipelined clients: what follows a refusal, waiting for capacity, and the order of reads.
 
+use std::assert_matches;
+
 use crate::kv::reply::{ReadResult, Reply};
 use crate::kv::request::Query;
 use crate::raft::types::{Index, Term};
@@ -148,7 +150,7 @@ fn a_write_that_has_waited_does_not_overfill_the_store() {
     gateway.set_store_bytes(options().store_bytes_max);
     applied(&mut gateway, 1);
     let last = answers(&mut gateway).pop();
-    assert!(matches!(last, Some((1, Answer::Refused(Refusal::StoreFull { .. })))), "{last:?}");
+    assert_matches!(last, Some((1, Answer::Refused(Refusal::StoreFull { .. }))));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Running out of disk space or memory.
 
+use std::assert_matches;
+
 use crate::kv::bytes::Bytes;
 use crate::kv::request::Command;
 use crate::raft::message::{AppendEntriesReply, Message};
@@ -79,7 +81,7 @@ fn writes_are_refused_when_no_majority_has_space() {
     server.set_space(Space { level: Level::Low, used_bytes: 1, limit_bytes: 2 });
     assert_eq!(refused(&mut server, 1, vec![increment(), delete()]), [(1, US)]);
     let count = server.take_outgoing(NEXT_LEADER).gateway;
-    assert!(matches!(count[..], [PeerMessage::Space(Space { level: Level::Low, .. })]));
+    assert_matches!(count[..], [PeerMessage::Space(Space { level: Level::Low, .. })]);
 }
 
 /// Of three servers one is down and one is low on space. New writes could commit only with the
@@ -200,7 +202,7 @@ fn increments(cluster: &mut Cluster, count: usize) {
         cluster.leader().submit_requests([(ALICE, slot, increment())]);
         cluster.run(1);
         let answers = cluster.leader().drain_answers();
-        assert!(matches!(&answers[..], [it] if it.answer.is_done()), "{answers:?}");
+        assert_matches!(&answers[..], [it] if it.answer.is_done());
     }
 }
 

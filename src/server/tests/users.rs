@@ -1,5 +1,7 @@
 //! Changes to the users in a `Server`: full stores, and restarts.
 
+use std::assert_matches;
+
 use crate::kv::StateMachine;
 use crate::kv::cluster::{ClusterVersion, Control};
 use crate::kv::request::encoding;
@@ -37,7 +39,7 @@ fn users_can_be_changed_while_the_store_is_full_or_the_disk_is_low() {
     server.submit_requests([(ALICE, Slot(0), increment()), (ALICE, Slot(1), create("ana"))]);
     for answers in [gateway.drain_answers(), server.drain_answers()] {
         let answers: Vec<_> = answers.into_iter().map(|it| (it.slot, it.answer)).collect();
-        assert!(matches!(answers[..], [(Slot(0), Answer::Refused(_))]), "{answers:?}");
+        assert_matches!(answers[..], [(Slot(0), Answer::Refused(_))]);
     }
 }
 

@@ -1,5 +1,7 @@
 //! Forwarding writes to the leader: request IDs, retries and order.
 
+use std::assert_matches;
+
 use crate::kv::StateMachine;
 use crate::kv::reply::{ReadResult, Reply};
 use crate::kv::request::RequestId;
@@ -191,7 +193,7 @@ fn a_write_that_is_forwarded_twice_is_executed_once() {
     let forward = gateway.take_outgoing(LEADER);
     no_leader.receive(US, MessageBatch { raft: Vec::new(), gateway: forward });
     let reply = no_leader.take_outgoing(US).gateway;
-    assert!(matches!(reply.as_slice(), [PeerMessage::ForwardRefused { .. }]), "{reply:?}");
+    assert_matches!(reply.as_slice(), [PeerMessage::ForwardRefused { .. }], "{reply:?}");
     assert!(!no_leader.has_messages(NEXT_LEADER));
 }
 
@@ -203,14 +205,14 @@ fn malformed_gateway_messages_are_rejected() {
     let forward = gateway.take_outgoing(LEADER).remove(0);
     assert_eq!(forward.check_shape(US), Ok(()));
     let forged = forward.check_shape(NEXT_LEADER);
-    assert!(matches!(forged, Err(MalformedGatewayMessage::NotItsOwn { .. })), "{forged:?}");
+    assert_matches!(forged, Err(MalformedGatewayMessage::NotItsOwn { .. }));
     let PeerMessage::Forward { incarnation, attempt, part, .. } = forward else {
         panic!("a forward, not {forward:?}")
     };
     let commands = vec![types::Command(b"garbage".to_vec().into())];
     let garbage = PeerMessage::Forward { incarnation, attempt, part, commands };
     let garbage = garbage.check_shape(US);
-    assert!(matches!(garbage, Err(MalformedGatewayMessage::Command(_))), "{garbage:?}");
+    assert_matches!(garbage, Err(MalformedGatewayMessage::Command(_)));
     let index = Index(types::NUMBER_MAX + 1);
     let too_far = PeerMessage::StateHash { index, hash: 0 }.check_shape(US);
     assert_eq!(too_far, Err(MalformedGatewayMessage::IndexTooLarge(index)));

@@ -136,6 +136,7 @@ pub(super) fn is_empty(path: &Path) -> Result<bool, DirectoryError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use tempfile::TempDir;
@@ -176,7 +177,7 @@ mod tests {
             assert_eq!(empty(path).token(), token, "without {name}");
         }
         let directory = empty(path);
-        assert!(matches!(open(path), Err(DirectoryError::Locked { .. })));
+        assert_matches!(open(path), Err(DirectoryError::Locked { .. }));
         let directory = found(directory);
         assert!(lock_holder(path).expect("a readable lock").is_some());
         assert_eq!(directory.identity().journal_id, token);
@@ -189,9 +190,9 @@ mod tests {
         let root = TempDir::new().expect("a temporary directory");
         drop(found(empty(root.path())));
         fs::remove_file(root.path().join(IDENTITY)).expect("it exists");
-        assert!(matches!(open(root.path()), Err(DirectoryError::NotInitialized { .. })));
+        assert_matches!(open(root.path()), Err(DirectoryError::NotInitialized { .. }));
         fs::remove_dir_all(root.path().join(JOURNAL)).expect("it exists");
-        assert!(matches!(open(root.path()), Err(DirectoryError::NotInitialized { .. })));
+        assert_matches!(open(root.path()), Err(DirectoryError::NotInitialized { .. }));
     }
 
     #[test]

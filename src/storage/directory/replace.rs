@@ -225,6 +225,8 @@ fn rename(from: &Path, to: &Path) -> Result<(), DirectoryError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::{ExpectedIdentity, init};
     use super::*;
     use crate::raft::types::ServerId;
@@ -250,7 +252,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         fs::create_dir(directory.path().join(JOURNAL)).expect("a writable directory");
         let begun = Replacement::begin(directory.path(), &[]);
-        assert!(matches!(begun, Err(DirectoryError::NotEmpty { .. })), "{begun:?}");
+        assert_matches!(begun, Err(DirectoryError::NotEmpty { .. }));
     }
 
     #[test]

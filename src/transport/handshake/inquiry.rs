@@ -238,6 +238,7 @@ fn receive(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::net::{TcpListener, TcpStream};
     use std::thread;
     use std::time::Duration;
@@ -287,6 +288,6 @@ mod tests {
         let bytes = vec![0; 2 * INQUIRY_BYTES_MAX];
         let (_, answered) =
             against_echo(|channel, deadline| send(channel, INQUIRY, &bytes, usize::MAX, deadline));
-        assert!(matches!(answered, Err(HandshakeError::Malformed("it is too long"))));
+        assert_matches!(answered, Err(HandshakeError::Malformed("it is too long")));
     }
 }

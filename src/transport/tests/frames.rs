@@ -1,6 +1,8 @@
 //! The frame codec: the reader returns the encoded frames however their bytes are split, and
 //! rejects invalid input (S56, S57).
 
+use std::assert_matches;
+
 use crate::config::limits::{APPEND_BYTES_MAX, FORWARD_BYTES_MAX, FRAME_BYTES_MAX};
 use crate::kv::request::encoding;
 use crate::raft::message::{
@@ -139,7 +141,7 @@ fn hostile_payloads_are_undecodable() {
 #[test]
 fn a_malformed_message_is_refused() {
     let error = read(&encoded(&frame(u64::MAX)), &[]).expect_err("beyond any term");
-    assert!(matches!(error, FrameError::Message(_)), "{error}");
+    assert_matches!(error, FrameError::Message(_), "{error}");
 }
 
 // ---- Sizes. ----

@@ -1,5 +1,6 @@
 //! The peer protocol on real loopback sockets.
 
+use std::assert_matches;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc;
@@ -144,7 +145,7 @@ fn refusal(dialler: &Identity, wanted: u32, ours: &Identity) -> (String, Handsha
         dial(at, None, CONNECT_TIMEOUT, dialler, ServerId(wanted), &NoHistory)
     });
     let Err(DialError::Hello { source, .. }) = dialled else { panic!("not refused") };
-    assert!(matches!(source, HandshakeError::RefusedByPeer(_)), "{source}");
+    assert_matches!(source, HandshakeError::RefusedByPeer(_), "{source}");
     (source.to_string(), inbound.expect_err("refused"))
 }
 
@@ -166,7 +167,7 @@ fn another_cluster_is_refused() {
     let theirs = "b".repeat(CLUSTER_ID_BYTES_MAX);
     let ours = "a".repeat(CLUSTER_ID_BYTES_MAX);
     let (dialler_error, error) = refusal(&identity(&theirs, 1), 2, &identity(&ours, 2));
-    assert!(matches!(error, HandshakeError::Refused(Refusal::Cluster { .. })));
+    assert_matches!(error, HandshakeError::Refused(Refusal::Cluster { .. }));
     assert_names(&dialler_error, &error, &[&format!("{theirs:?}"), &format!("{ours:?}")]);
 }
 
@@ -180,7 +181,7 @@ fn a_server_restored_from_another_backup_is_refused() {
     let later = format!("{made}+7.1.{:016x}", 1);
     for (theirs, ours) in [(&made, &restored), (&restored, &made), (&later, &restored)] {
         let (dialler_error, error) = refusal(&identity(theirs, 1), 2, &identity(ours, 2));
-        assert!(matches!(error, HandshakeError::Refused(Refusal::Origin { .. })), "{error}");
+        assert_matches!(error, HandshakeError::Refused(Refusal::Origin { .. }), "{error}");
         assert_names(&dialler_error, &error, &["same data", theirs.as_str(), ours.as_str()]);
     }
 }
@@ -189,7 +190,7 @@ fn a_server_restored_from_another_backup_is_refused() {
 #[test]
 fn another_server_is_refused() {
     let (dialler_error, error) = refusal(&identity("a", 1), 3, &identity("a", 2));
-    assert!(matches!(error, HandshakeError::Refused(Refusal::Server { .. })));
+    assert_matches!(error, HandshakeError::Refused(Refusal::Server { .. }));
     assert_names(&dialler_error, &error, &["n3 was expected", "this is n2"]);
 }
 
@@ -197,7 +198,7 @@ fn another_server_is_refused() {
 #[test]
 fn an_unknown_server_is_refused() {
     let (dialler_error, error) = refusal(&identity("a", 9), 2, &identity("a", 2));
-    assert!(matches!(error, HandshakeError::Refused(Refusal::Unknown { .. })));
+    assert_matches!(error, HandshakeError::Refused(Refusal::Unknown { .. }));
     assert_names(&dialler_error, &error, &["n9", "n1"]);
 }
 
@@ -205,7 +206,7 @@ fn an_unknown_server_is_refused() {
 #[test]
 fn a_server_does_not_connect_to_itself() {
     let (dialler_error, error) = refusal(&identity("a", 2), 1, &identity("a", 2));
-    assert!(matches!(error, HandshakeError::Refused(Refusal::Itself(ServerId(2)))));
+    assert_matches!(error, HandshakeError::Refused(Refusal::Itself(ServerId(2))));
     assert_names(&dialler_error, &error, &["n2", "itself"]);
 }
 
@@ -214,7 +215,7 @@ fn a_server_does_not_connect_to_itself() {
 fn two_processes_under_one_id_are_refused() {
     let twin = Identity { run_id: 0xabc, ..identity("a", 2) };
     let (dialler_error, error) = refusal(&twin, 2, &identity("a", 2));
-    assert!(matches!(error, HandshakeError::Refused(Refusal::Twice { .. })));
+    assert_matches!(error, HandshakeError::Refused(Refusal::Twice { .. }));
     let theirs = format!("{:016x}", 0xabc);
     let ours = format!("{:016x}", 102);
     assert_names(&dialler_error, &error, &["n2", &theirs, &ours]);
@@ -244,7 +245,7 @@ fn either_side_refuses_a_conflicting_history() {
     let (dialled, inbound) = connect_to(&ours, &history, |at| {
         dial(at, None, CONNECT_TIMEOUT, &theirs, ServerId(2), &NoHistory)
     });
-    assert!(matches!(inbound, Err(HandshakeError::Refused(Refusal::History(_)))));
+    assert_matches!(inbound, Err(HandshakeError::Refused(Refusal::History(_))));
     let Err(DialError::Hello { source: HandshakeError::RefusedByPeer(dialler_error), .. }) =
         dialled
     else {
@@ -255,7 +256,7 @@ fn either_side_refuses_a_conflicting_history() {
     let (dialled, _) =
         connect(|at| dial(at, None, CONNECT_TIMEOUT, &theirs, ServerId(2), &history));
     let Err(DialError::Hello { source, .. }) = dialled else { panic!("not refused") };
-    assert!(matches!(source, HandshakeError::Refused(Refusal::History(_))));
+    assert_matches!(source, HandshakeError::Refused(Refusal::History(_)));
 
     let (dialled, inbound) = connect_to(&ours, &history, |at| {
         dial(at, None, CONNECT_TIMEOUT, &theirs, ServerId(2), &history)
@@ -281,8 +282,9 @@ fn a_new_server_may_join_a_restored_cluster() {
     let (_, inbound) = connect_to(&restored(2), &NoHistory, |at| {
         dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory)
     });
-    assert!(
-        matches!(inbound, Err(HandshakeError::Refused(Refusal::Origin { .. }))),
+    assert_matches!(
+        inbound,
+        Err(HandshakeError::Refused(Refusal::Origin { .. })),
         "an initial member"
     );
 }
@@ -293,7 +295,7 @@ fn a_new_server_may_join_a_restored_cluster() {
 fn an_initial_member_cannot_join_later() {
     let joins = Identity { membership: Vec::new(), has_joined: true, ..identity("a", 1) };
     let (dialler_error, error) = refusal(&joins, 2, &identity("a", 2));
-    assert!(matches!(error, HandshakeError::Refused(Refusal::Founder(ServerId(1)))));
+    assert_matches!(error, HandshakeError::Refused(Refusal::Founder(ServerId(1))));
     assert_names(&dialler_error, &error, &["n1 is an initial member", "--join"]);
 }
 
@@ -302,7 +304,7 @@ fn an_initial_member_cannot_join_later() {
 fn a_server_of_another_membership_is_refused() {
     let larger = Identity { membership: (1..=5).map(ServerId).collect(), ..identity("a", 1) };
     let (dialler_error, error) = refusal(&larger, 2, &identity("a", 2));
-    assert!(matches!(error, HandshakeError::Refused(Refusal::Membership { .. })));
+    assert_matches!(error, HandshakeError::Refused(Refusal::Membership { .. }));
     assert_names(&dialler_error, &error, &["n1, n2, n3, n4, n5", "n2 for one of n1, n2, n3"]);
     // As large as a cluster can be, and with the longest name.
     let name = "a".repeat(CLUSTER_NAME_BYTES_MAX);
@@ -373,7 +375,7 @@ fn another_version_is_refused() {
     let bytes = with_version(hello_bytes(&identity("a", 1)), 77);
     let (answer, inbound) = connect(|at| exchange(at, &bytes));
     let error = inbound.expect_err("refused");
-    assert!(matches!(error, HandshakeError::Refused(Refusal::Version { theirs: 77, ours: 8 })));
+    assert_matches!(error, HandshakeError::Refused(Refusal::Version { theirs: 77, ours: 8 }));
     let dialler_error = String::from_utf8_lossy(&answer).into_owned();
     assert_names(&dialler_error, &error, &["77", "ours is 8"]);
 }
@@ -454,7 +456,7 @@ fn an_http_request_is_closed_without_a_reply() {
     let (answer, inbound) = connect(|at| exchange(at, request));
     assert!(answer.is_empty(), "{answer:?}");
     let error = inbound.expect_err("refused");
-    assert!(matches!(error, HandshakeError::NotAPeer(_)));
+    assert_matches!(error, HandshakeError::NotAPeer(_));
     assert!(error.to_string().contains("POST / HTTP\\r\\n"), "escaped: {error}");
 }
 
@@ -477,7 +479,7 @@ fn the_deadline_covers_the_whole_handshake() {
         let (stream, _) = accept(&mut listener);
         let deadline = Instant::now() + Duration::from_millis(200);
         let answer = handshake::wire::receive(Channel::plain(&stream), deadline).map(drop);
-        assert!(matches!(answer, Err(HandshakeError::TimedOut)), "{answer:?}");
+        assert_matches!(answer, Err(HandshakeError::TimedOut));
         let _it_has_sent_all = over.send(());
         assert!(slow.join().expect("no panic"), "it was over before all bytes were there");
     });
@@ -489,7 +491,7 @@ fn the_deadline_covers_the_whole_handshake() {
 #[test]
 fn a_frame_crosses_a_link() {
     let (link, mut inbound) = linked();
-    assert!(matches!(send(&link, &frame(7)), Sent::All));
+    assert_matches!(send(&link, &frame(7)), Sent::All);
     assert_eq!(next(&mut inbound).expect("a frame"), frame(7));
 
     let mut bytes = hello_bytes(&identity("a", 1));
@@ -539,10 +541,10 @@ fn a_partial_frame_wakes_the_reader() {
 fn a_nonblocking_receive_does_not_wait() {
     let (link, mut inbound) = linked();
     assert!(inbound.receive_with(receive_nonblocking).expect("it is open").is_none());
-    assert!(matches!(send(&link, &frame(7)), Sent::All));
+    assert_matches!(send(&link, &frame(7)), Sent::All);
     assert_eq!(poll_for_frame(&mut inbound).expect("a frame"), frame(7));
     drop(link);
-    assert!(matches!(poll_for_frame(&mut inbound), Err(ReceiveError::Closed)));
+    assert_matches!(poll_for_frame(&mut inbound), Err(ReceiveError::Closed));
 }
 
 /// Bytes take a moment to cross even the loopback interface.
@@ -567,11 +569,11 @@ fn garbage_after_the_hello_ends_the_connection() {
         stream
     });
     let received = next(&mut inbound.expect("the handshake succeeds"));
-    assert!(matches!(received, Err(ReceiveError::Frame(_))), "{received:?}");
+    assert_matches!(received, Err(ReceiveError::Frame(_)));
 
     let (link, mut inbound) = linked();
     drop(link);
-    assert!(matches!(next(&mut inbound), Err(ReceiveError::Closed)));
+    assert_matches!(next(&mut inbound), Err(ReceiveError::Closed));
 }
 
 /// S53: the restart of a peer is noticed without sending, and a new dial repairs the link.
@@ -587,7 +589,7 @@ fn a_link_recovers_after_the_peer_restarts() {
         connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
     link.install(dialled.expect("the handshake succeeds").stream, None);
     assert!(link.check_open());
-    assert!(matches!(send(&link, &frame(2)), Sent::All));
+    assert_matches!(send(&link, &frame(2)), Sent::All);
     assert_eq!(next(&mut inbound.expect("the handshake succeeds")).expect("a frame"), frame(2));
 }
 
@@ -630,9 +632,9 @@ fn the_remainder_of_a_partial_send_follows_in_order() {
             assert!(since.elapsed() < TIMEOUT, "the peer reads");
         }
         assert!(!wire.has_remainder());
-        assert!(matches!(wire.send_batch_blocking(&large_frame(last + 1)), Sent::All | Sent::Rest));
+        assert_matches!(wire.send_batch_blocking(&large_frame(last + 1)), Sent::All | Sent::Rest);
         while wire.has_remainder() {
-            assert!(matches!(wire.finish_blocking(), Sent::All | Sent::Rest));
+            assert_matches!(wire.finish_blocking(), Sent::All | Sent::Rest);
         }
         let sent = (1..=last + 1).flat_map(|term| large_frame(term).raft);
         assert!(reader.join().expect("no panic").into_iter().eq(sent), "all, in order");
@@ -656,7 +658,7 @@ fn a_remainder_is_not_carried_to_a_new_connection() {
     let (dialled, inbound) =
         connect(|at| dial(at, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory));
     link.install(dialled.expect("the handshake succeeds").stream, None);
-    assert!(matches!(send(&link, &frame(3)), Sent::All));
+    assert_matches!(send(&link, &frame(3)), Sent::All);
     assert_eq!(next(&mut inbound.expect("the handshake succeeds")).expect("a frame"), frame(3));
 }
 
@@ -670,7 +672,7 @@ fn a_closed_port_fails_at_once_and_the_backoff_grows() {
     drop(listener);
     let since = Instant::now();
     let dialled = dial(&address, None, CONNECT_TIMEOUT, &identity("a", 1), ServerId(2), &NoHistory);
-    assert!(matches!(dialled, Err(DialError::Connect { .. })), "{dialled:?}");
+    assert_matches!(dialled, Err(DialError::Connect { .. }));
     assert!(since.elapsed() < TIMEOUT / 4, "{:?}", since.elapsed());
     assert!(dialled.expect_err("refused").to_string().contains(&address));
 
@@ -804,9 +806,9 @@ fn in_shortage() {
         });
         refused.connect(&address.into()).expect("the system accepts first");
         let end = refused.read(&mut [0]).map_err(|error| error.kind());
-        assert!(matches!(end, Ok(0) | Err(io::ErrorKind::ConnectionReset)), "{end:?}");
+        assert_matches!(end, Ok(0) | Err(io::ErrorKind::ConnectionReset));
         let (outcome, mut listener) = acceptor.join().expect("no panic");
-        assert!(matches!(outcome, Accepted::Trouble(_)), "{outcome:?}");
+        assert_matches!(outcome, Accepted::Trouble(_));
 
         // One descriptor comes back while it waits with its reserve: the connection is kept.
         let acceptor = scope.spawn(move || {
@@ -816,11 +818,11 @@ fn in_shortage() {
         all.pop();
         accepted.connect(&address.into()).expect("the system accepts first");
         let (outcome, mut listener) = acceptor.join().expect("no panic");
-        assert!(matches!(outcome, Accepted::Connection(..)), "{outcome:?}");
+        assert_matches!(outcome, Accepted::Connection(..));
 
         // Closing also wakes an accept that is waiting during a shortage.
         let acceptor = scope.spawn(move || listener.accept());
         closer.close();
-        assert!(matches!(acceptor.join().expect("no panic"), Accepted::Closed));
+        assert_matches!(acceptor.join().expect("no panic"), Accepted::Closed);
     });
 }

@@ -1,5 +1,6 @@
 //! `restore` against a power failure after every disk operation.
 
+use std::assert_matches;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -166,7 +167,7 @@ fn an_interrupted_restore_is_not_continued_with_another_backup() {
     let found = matches!(&refused, RestoreError::Directory(DirectoryError::NotEmpty { .. }));
     assert!(found, "{refused}");
     let made = init(&path, &expected());
-    assert!(matches!(made, Err(DirectoryError::NotEmpty { .. })), "init is refused too");
+    assert_matches!(made, Err(DirectoryError::NotEmpty { .. }), "init is refused too");
     restore(&path, &expected(), origin(), write_snapshot::<RealDisk>)
         .expect("the same backup is accepted");
     start(&path).expect("a complete directory");

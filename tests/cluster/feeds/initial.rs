@@ -1,5 +1,6 @@
 //! FEED with INITIAL: the current keys, READY, and then the changes.
 
+use std::assert_matches;
 use std::thread;
 
 use super::{cluster_with_faults, fault, push, watch};
@@ -132,7 +133,7 @@ fn a_slow_client_gets_the_keys_of_one_moment_before_any_index_to_resume_from() {
         let (keys, from) = read_keys(&mut watcher);
         assert!(keys.into_iter().eq((0..1000).map(expected)));
         assert_eq!(push(&watcher.line()).1, "DEL k00999");
-        assert!(matches!(push(&watcher.line()), (index, "PROGRESS") if index > from));
+        assert_matches!(push(&watcher.line()), (index, "PROGRESS") if index > from);
     }
 }
 

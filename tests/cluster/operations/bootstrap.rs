@@ -7,6 +7,7 @@ mod lost_majority;
 mod rejoining;
 mod rollback;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
@@ -174,7 +175,7 @@ fn a_majority_of_empty_servers_waits_for_the_rest_and_says_for_whom() {
             .then_some(())
     });
     let answer = Client::with_protocol(Protocol::Resp, vec![cluster.address(2)]).request("GET a");
-    assert!(matches!(&answer, Answer::Refused(it) if it.contains("LOADING")), "{answer:?}");
+    assert_matches!(&answer, Answer::Refused(it) if it.contains("LOADING"));
     assert_eq!([2, 3].map(|place| server_id(&cluster, place)), [None, None]);
     bootstrap(&cluster, 1);
     wait_for_voters(&cluster, &[1, 2, 3]);

@@ -1,5 +1,7 @@
 //! Backing up and restoring.
 
+use std::assert_matches;
+
 use super::hosts::TIMEOUT;
 use super::page::Runbook;
 use super::site::{ALL, Site};
@@ -81,7 +83,7 @@ fn recover_beside_the_worker(site: &Site) {
     let import = runbook.next("import").replace("20516", &index);
     let output = site.try_run(1, &format!("{import} --replace"));
     // The code depends on whether the worker takes a job before the queue is verified.
-    assert!(matches!(output.status.code(), Some(0 | 12)), "{}", text(&output));
+    assert_matches!(output.status.code(), Some(0 | 12), "{}", text(&output));
     // The lock has come back without its lease, so this waits until it expires.
     site.application().lock_with_higher_token();
     site.assert_serves(&ALL);

@@ -4,6 +4,7 @@ mod certificates;
 mod connections;
 mod handshakes;
 
+use std::assert_matches;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
@@ -55,7 +56,7 @@ fn take_output(tls: &mut rustls::ClientConnection) -> Vec<u8> {
 fn read_to_clean_end(connection: &mut Connection) -> String {
     let text = connection.read_to_end();
     let mut tls = connection.stream.get_ref().tls().expect("a TLS connection");
-    assert!(matches!(tls.reader().read(&mut [0]), Ok(0)), "no close_notify after {text:?}");
+    assert_matches!(tls.reader().read(&mut [0]), Ok(0), "no close_notify after {text:?}");
     text
 }
 

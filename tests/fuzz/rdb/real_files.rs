@@ -2,6 +2,7 @@
 
 mod fixtures;
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Cursor;
@@ -175,14 +176,14 @@ fn a_cut_or_damaged_file_is_refused() {
     let file = Fixture::named("redis-7.0").file;
     for at in (9..file.len()).step_by(7) {
         let cut = read_all(&file[..at], MEMORY_BYTES_MAX);
-        assert!(matches!(cut, Err(Error::Truncated)), "cut at {at}");
+        assert_matches!(cut, Err(Error::Truncated), "cut at {at}");
         let mut damaged = file.clone();
         damaged[at] ^= 1 << (at % 8);
         assert!(read_all(&damaged, MEMORY_BYTES_MAX).is_err(), "damaged at {at}");
     }
-    assert!(matches!(read_all(b"REDIS0042", 0), Err(Error::Version(42))));
-    assert!(matches!(read_all(b"*1\r\n$4\r\nPING\r\n", 0), Err(Error::NotRdb)));
-    assert!(matches!(read_all(&file, 10_000), Err(Error::TooLarge { .. })));
+    assert_matches!(read_all(b"REDIS0042", 0), Err(Error::Version(42)));
+    assert_matches!(read_all(b"*1\r\n$4\r\nPING\r\n", 0), Err(Error::NotRdb));
+    assert_matches!(read_all(&file, 10_000), Err(Error::TooLarge { .. }));
     let unchecked = [&file[..file.len() - 8], &[0; 8]].concat();
     assert_eq!(records(&unchecked), records(&file), "with `rdbchecksum no`");
 }

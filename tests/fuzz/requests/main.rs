@@ -10,6 +10,8 @@
 
 mod rights;
 
+use std::assert_matches;
+
 use fastrand::Rng;
 use peak_alloc::PeakAlloc;
 use raft_server::internals::kv::bytes::Bytes;
@@ -266,7 +268,7 @@ fn run_session(
         assert!(lent.is_empty());
     }
     if let Some(incoming) = session.end_input() {
-        assert!(matches!(incoming.step, Step::Close(_)));
+        assert_matches!(incoming.step, Step::Close(_));
     }
 }
 

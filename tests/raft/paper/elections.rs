@@ -1,6 +1,8 @@
 //! Extensions of §5.2: pre-vote, leader stickiness, fast failover, fast retry and check-quorum.
 //! Also the messages that are ignored or rejected.
 
+use std::assert_matches;
+
 use raft_server::raft::event::{Event, StepDownReason};
 use raft_server::raft::message::{FullyReplicated, Malformed, Message, PreVoteReply, RequestVote};
 use raft_server::raft::quorum::Membership;
@@ -391,20 +393,20 @@ fn malformed_messages_are_rejected() {
     assert_eq!(shape(append(term(0)).into()), Err(Malformed::TermZero));
     assert_eq!(shape(request_vote(term(0), EntryId::ZERO)), Err(Malformed::TermZero));
     let gap = append(term(2)).after(1, 1).entries(&[(3, 1)]).into();
-    assert!(matches!(shape(gap), Err(Malformed::NotConsecutive { .. })));
+    assert_matches!(shape(gap), Err(Malformed::NotConsecutive { .. }));
     let decreasing_terms = append(term(2)).after(1, 2).entries(&[(2, 1)]).into();
-    assert!(matches!(shape(decreasing_terms), Err(Malformed::NotConsecutive { .. })));
+    assert_matches!(shape(decreasing_terms), Err(Malformed::NotConsecutive { .. }));
     let newer = append(term(2)).after(1, 1).entries(&[(2, 3)]).into();
-    assert!(matches!(shape(newer), Err(Malformed::FromTheFuture { .. })));
-    assert!(matches!(shape(append(term(2)).after(0, 1).into()), Err(Malformed::NoSuchPosition(_))));
+    assert_matches!(shape(newer), Err(Malformed::FromTheFuture { .. }));
+    assert_matches!(shape(append(term(2)).after(0, 1).into()), Err(Malformed::NoSuchPosition(_)));
     let ahead = reply(term(2)).mismatch(3, at(4, 1)).into();
-    assert!(matches!(shape(ahead), Err(Malformed::HintAhead(_))));
+    assert_matches!(shape(ahead), Err(Malformed::HintAhead(_)));
 
     assert_eq!(shape(install(term(2), at(5, 1), 2000, 500)), Ok(()));
     let beyond_its_end = install(term(2), at(5, 1), 2000, 600);
-    assert!(matches!(shape(beyond_its_end), Err(Malformed::NoSuchPart { .. })));
+    assert_matches!(shape(beyond_its_end), Err(Malformed::NoSuchPart { .. }));
     let empty_snapshot = install(term(2), EntryId::ZERO, 0, 500);
-    assert!(matches!(shape(empty_snapshot), Err(Malformed::NoSuchPart { .. })));
+    assert_matches!(shape(empty_snapshot), Err(Malformed::NoSuchPart { .. }));
     assert_eq!(shape(install_reply(term(1), too_large, 0, false)), number);
     assert_eq!(shape(timeout_now(term(0))), Err(Malformed::TermZero));
     let replicated = FullyReplicated { term: term(1), index: index(too_large) };

@@ -1,5 +1,7 @@
 //! Linearizable reads without log entries (diss. §6.4; §8 of the paper).
 
+use std::assert_matches;
+
 use raft_server::raft::message::HeartbeatSeq;
 use raft_server::raft::{Apply, ReadId, ReadOutcome, Refused, RoleName};
 
@@ -136,7 +138,7 @@ fn a_fresh_leader_of_full_servers_answers_reads() {
     candidate.set_free_space(0);
     follower.set_free_space(0);
     let mut leader = candidate.leader();
-    assert!(matches!(leader.propose(command("x")), Err(Refused::NoSpace { .. })));
+    assert_matches!(leader.propose(command("x")), Err(Refused::NoSpace { .. }));
     leader.request_read(READ).expect("a leader accepts the request");
     leader.sync();
     for _ in 0..3 {
@@ -225,8 +227,8 @@ fn a_read_follows_the_entries_it_must_see() {
     leader.request_read(READ).expect("a leader accepts the request");
     let seq = leader.appends(N2)[0].heartbeat_seq;
     leader.step(N2, reply(term(1)).matching(3).seq(seq.0));
-    assert!(matches!(leader.take_applies(1).as_slice(), [Apply::Entry(_)]), "2 of 3");
-    assert!(matches!(leader.take_applies(1).as_slice(), [Apply::Entry(_), Apply::Read(_)]));
+    assert_matches!(leader.take_applies(1).as_slice(), [Apply::Entry(_)], "2 of 3");
+    assert_matches!(leader.take_applies(1).as_slice(), [Apply::Entry(_), Apply::Read(_)]);
 }
 
 /// Otherwise they could wait forever. This holds in the same term and for a higher one (S21).

@@ -1,6 +1,8 @@
 //! Details of §5.3 at the leader: probing, pipelining within a window, commit notices and
 //! backpressure.
 
+use std::assert_matches;
+
 use raft_server::raft::event::Event;
 use raft_server::raft::message::{AppendEntries, HeartbeatSeq, Message, Mismatch};
 use raft_server::raft::types::{Command, EntryId};
@@ -335,7 +337,7 @@ fn proposals_are_refused_when_too_much_waits_for_the_state_machine() {
         leader.sync();
         assert!(last < 20_000, "proposals were never refused");
     };
-    assert!(matches!(refused, Refused::TooMuchUnapplied { entries: 10_001 }), "{refused}");
+    assert_matches!(refused, Refused::TooMuchUnapplied { entries: 10_001 }, "{refused}");
     while !leader.take_applies(usize::MAX).is_empty() {}
     leader.propose(command("y")).expect("all entries are applied");
 }

@@ -1,5 +1,6 @@
 //! The packets of the handshake.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -140,7 +141,7 @@ fn refusals_keep_their_bytes() {
     for (label, observed) in [("refusal-8", None), ("refusal-with-report-8", Some(report))] {
         let dialler = History::default();
         let (outcome, _) = dial(&dialler, &pinned(FILE, label));
-        assert!(matches!(outcome, Err(HandshakeError::RefusedByPeer(text)) if text == "no"));
+        assert_matches!(outcome, Err(HandshakeError::RefusedByPeer(text)) if text == "no");
         assert_eq!(dialler.observed.take(), observed);
     }
     let acceptor = History { refuses: true, ..History::default() };

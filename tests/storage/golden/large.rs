@@ -1,5 +1,7 @@
 //! The rules of old cluster versions that take more data to reach than a golden log can hold.
 
+use std::assert_matches;
+
 use raft_server::internals::kv::StateMachine;
 use raft_server::internals::kv::bytes::Bytes;
 use raft_server::internals::kv::cluster::{ClusterVersion, Control};
@@ -87,7 +89,7 @@ fn scan_and_keys_return_more_than_1000_keys_only_from_version_6() {
     let (scanned, keys) = listings(ClusterVersion::V1);
     assert_eq!(scanned, 1000);
     let Reply::Error(error) = keys else { panic!("KEYS has returned more than 1000 keys") };
-    assert!(matches!(*error, Error::Invalid(InvalidRequest::TooManyKeys { .. })));
+    assert_matches!(*error, Error::Invalid(InvalidRequest::TooManyKeys { .. }));
 
     let (scanned, keys) = listings(ClusterVersion::V6);
     assert_eq!((scanned, items(&keys).len()), (1001, 1001));

@@ -1,5 +1,6 @@
 //! The databases of the state machine, and reads that leave the applier.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use super::super::{bytes, get, set, set_for};
@@ -191,6 +192,6 @@ fn randomkey_in_a_transaction_is_the_same_on_every_server() {
     let statements = vec![statement(0, call("RANDOMKEY")); 8];
     let transaction = Proposal::Transaction { watches: Vec::new(), statements };
     let outcome = one.propose(transaction.clone());
-    assert!(matches!(&outcome, Reply::List(keys) if keys.iter().any(|key| *key != keys[0])));
+    assert_matches!(&outcome, Reply::List(keys) if keys.iter().any(|key| *key != keys[0]));
     assert_eq!(outcome, other.propose(transaction));
 }

@@ -1,5 +1,7 @@
 //! What a server learns from an encoded proposal without applying it.
 
+use std::assert_matches;
+
 use byteview::ByteView;
 
 use super::Client;
@@ -54,7 +56,7 @@ fn an_entry_tells_whether_it_is_short_and_whether_it_needs_space() {
             assert_eq!(encoding::check(&entry), Ok(REQUEST));
             assert_eq!(encoding::low_water_mark(&entry), 4);
             let body = encoding::decode(&entry);
-            assert!(matches!(body, Ok(encoding::EntryBody::Proposal(_, it)) if it == proposal));
+            assert_matches!(body, Ok(encoding::EntryBody::Proposal(_, it)) if it == proposal);
             assert_eq!(proposal.is_short(), is_short && number == 0, "{line}");
             assert_eq!(Cost::of(&proposal).needs_space(), needs_space, "{line}");
             for length in 0..entry.len().min(100) {

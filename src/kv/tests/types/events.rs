@@ -1,5 +1,7 @@
 //! What entries report for FEED, in all types and databases.
 
+use std::assert_matches;
+
 use super::Client;
 use crate::config::limits::{LISTED_KEYS_MAX, SWAP_LISTED_KEYS_MAX};
 use crate::kv::budget::{EntryBudget, MemberBudget};
@@ -82,7 +84,7 @@ fn a_database_gets_one_gap_per_entry_unless_that_is_undone() {
     entry.roll_back_to_mark();
     flush(&mut entry);
     flush(&mut entry);
-    assert!(matches!(events[..], [Event { effect: Effect::Gap, .. }]));
+    assert_matches!(events[..], [Event { effect: Effect::Gap, .. }]);
 }
 
 #[test]
@@ -90,7 +92,7 @@ fn a_flush_of_too_many_keys_visits_none() {
     let mut events = Vec::new();
     let mut entry = EntryContext::new(7, crate::kv::cluster::ClusterVersion::V6, &mut events);
     entry.record_flush(LISTED_KEYS_MAX + 1, std::iter::from_fn(|| panic!("a key was visited")));
-    assert!(matches!(events[..], [Event { index: 7, effect: Effect::Gap, .. }]));
+    assert_matches!(events[..], [Event { index: 7, effect: Effect::Gap, .. }]);
 }
 
 #[test]

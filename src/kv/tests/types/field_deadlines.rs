@@ -1,5 +1,7 @@
 //! The fields of a hash that expire: their clocks, and a backlog of fields that await removal.
 
+use std::assert_matches;
+
 use super::Client;
 use crate::config::limits::{EXPIRED_PER_CLOCK_ENTRY_MAX, EXPIRED_PER_ENTRY_MAX};
 use crate::kv::cluster::{ClusterVersion, Control};
@@ -318,7 +320,7 @@ fn deleting_the_last_live_field_deletes_the_key_at_once() {
     let mut client = Client::with_backlog();
     client.check("HDEL h a b => :2");
     assert_eq!(client.stored("h"), 0);
-    assert!(matches!(client.events.last(), Some(Event { effect: Effect::Deleted, .. })));
+    assert_matches!(client.events.last(), Some(Event { effect: Effect::Deleted, .. }));
 }
 
 #[test]

@@ -3,6 +3,7 @@ mod databases;
 mod pipeline;
 mod subscriber;
 
+use std::assert_matches;
 use std::sync::Arc;
 
 use super::*;
@@ -165,7 +166,7 @@ fn input_after_quit_is_discarded_for_a_limited_time() {
 #[test]
 fn a_connection_is_not_closed_while_its_command_runs() {
     let mut driver = driver();
-    assert!(matches!(driver.receive("BACKUP BEGIN 1\n"), DriverAction::Execute(_)));
+    assert_matches!(driver.receive("BACKUP BEGIN 1\n"), DriverAction::Execute(_));
     driver.connection.abort();
     assert_eq!(driver.receive(""), DriverAction::Wait);
     driver.connection.complete_command(Reply::Ok);
@@ -191,7 +192,7 @@ fn a_slow_read_does_not_wait_for_the_client_to_read() {
 
 fn subscribed() -> Driver {
     let mut driver = driver();
-    assert!(matches!(driver.receive("INCR n\nFEED a\n"), DriverAction::Execute(_)));
+    assert_matches!(driver.receive("INCR n\nFEED a\n"), DriverAction::Execute(_));
     driver.connection.complete_command(Reply::Integer(7));
     assert!(!driver.connection.wants_changes(), "the replies come first");
     driver.answer(0, 1);
@@ -223,7 +224,7 @@ fn a_feed_that_has_fallen_behind_gets_an_error_and_is_closed() {
 #[test]
 fn a_refused_feed_leaves_the_connection_usable() {
     let mut driver = driver();
-    assert!(matches!(driver.receive("FEED a\nINCR n\n"), DriverAction::Execute(_)));
+    assert_matches!(driver.receive("FEED a\nINCR n\n"), DriverAction::Execute(_));
     driver.connection.complete_command(Reply::err("too old"));
     assert_eq!((driver.receive(""), driver.slots()), (READ, vec![1]));
     assert!(!driver.connection.wants_changes());

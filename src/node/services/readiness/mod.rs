@@ -202,6 +202,8 @@ impl Readiness {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -209,8 +211,8 @@ mod tests {
         let readiness = Readiness::new(Duration::from_secs(1));
         let long_ago = Instant::now() - Duration::from_millis(LIVENESS_TIMEOUT_MS + 1);
         readiness.publish(Ok(()), true, long_ago);
-        assert!(matches!(readiness.check_live(), Err(Unready::Stalled(_))));
-        assert!(matches!(readiness.check_ready(), Err(Unready::Stalled(_))));
+        assert_matches!(readiness.check_live(), Err(Unready::Stalled(_)));
+        assert_matches!(readiness.check_ready(), Err(Unready::Stalled(_)));
         readiness.publish(Ok(()), true, Instant::now());
         assert_eq!(readiness.check_live(), Ok(()));
     }

@@ -1,5 +1,7 @@
 //! Requests for admission, against a real leader that is the only voter.
 
+use std::assert_matches;
+
 use super::*;
 use crate::config::limits::TICK_MS;
 use crate::kv::StateMachine;
@@ -105,11 +107,11 @@ fn a_damaged_server_replaces_itself_and_its_unfinished_successors_but_not_after_
     let former = Former { cluster, server, committed: None, was_voter: false };
     for expected in [1002, 2002] {
         let reply = reply_to(&mut leader, &former);
-        assert!(matches!(reply, AdmissionReply::Admitted { server, .. } if server.0 == expected));
+        assert_matches!(reply, AdmissionReply::Admitted { server, .. } if server.0 == expected);
     }
     leader.server.remove_server(ServerId(2002)).expect("it is only admitted");
     let reply = reply_to(&mut leader, &former);
-    assert!(matches!(reply, AdmissionReply::Refused(why) if why.contains("was removed")));
+    assert_matches!(reply, AdmissionReply::Refused(why) if why.contains("was removed"));
 }
 
 #[test]
@@ -124,10 +126,10 @@ fn a_damaged_server_is_not_replaced_by_a_leader_that_lacks_its_committed_entry()
     };
     let term = term.0;
     let index = index.0;
-    assert!(matches!(reply("blue", term + 1, index), AdmissionReply::Contradicts(_)));
-    assert!(matches!(reply("blue", term - 1, index + 99), AdmissionReply::Contradicts(_)));
-    assert!(matches!(reply("blue", term, index + 99), AdmissionReply::Contradicts(_)));
-    assert!(matches!(reply("blue", term + 1, index + 99), AdmissionReply::Refused(_)));
-    assert!(matches!(reply("blue", term, index), AdmissionReply::Admitted { .. }));
-    assert!(matches!(reply("blue~x", term + 1, index), AdmissionReply::Admitted { .. }));
+    assert_matches!(reply("blue", term + 1, index), AdmissionReply::Contradicts(_));
+    assert_matches!(reply("blue", term - 1, index + 99), AdmissionReply::Contradicts(_));
+    assert_matches!(reply("blue", term, index + 99), AdmissionReply::Contradicts(_));
+    assert_matches!(reply("blue", term + 1, index + 99), AdmissionReply::Refused(_));
+    assert_matches!(reply("blue", term, index), AdmissionReply::Admitted { .. });
+    assert_matches!(reply("blue~x", term + 1, index), AdmissionReply::Admitted { .. });
 }

@@ -1,5 +1,7 @@
 //! Situations that the simulator does not produce: bad files, restores, and exact orders of events.
 
+use std::assert_matches;
+
 use super::*;
 use crate::config::limits::MAJORITY_LOST_DELAY_MS;
 use crate::raft::quorum::Membership;
@@ -91,7 +93,7 @@ fn answers_from_before_and_after_a_founding_do_not_found_a_second_time() {
     let early = answer_of(&servers[1]);
     let answers: Vec<_> = servers.iter().map(answer_of).collect();
     for founder in &mut servers[1..] {
-        assert!(matches!(decide(founder, &answers, 2), Decision::Found(_)));
+        assert_matches!(decide(founder, &answers, 2), Decision::Found(_));
     }
     // Place 3 votes as n3 and loses its disk before the inquiry arrives.
     let mut wiped = empty(3, 3);
@@ -141,7 +143,7 @@ fn a_member_outside_the_file_blocks_founding_everywhere() {
         servers[0].observe_dial(ServerId(3), None, round * ROUND_MS - 1);
         let decisions = exchange(&mut servers, round);
         assert_eq!(decisions[0], Decision::Wait(Wait::Dialled(ServerId(3))));
-        assert!(matches!(decisions[1], Decision::Wait(Wait::Agreement(_))));
+        assert_matches!(decisions[1], Decision::Wait(Wait::Agreement(_)));
     }
 
     let mut server = empty(1, 2);
@@ -201,7 +203,7 @@ fn a_restored_cluster_is_joined_only_if_it_alone_has_a_leader() {
     };
     assert_eq!(decision([true, false]), Decision::Ask { leader: ServerId(1), progress: None });
     for leaders in [[false, false], [true, true]] {
-        assert!(matches!(decision(leaders), Decision::Wait(Wait::TwoClusters(_))));
+        assert_matches!(decision(leaders), Decision::Wait(Wait::TwoClusters(_)));
     }
 }
 
@@ -211,7 +213,7 @@ fn a_lost_majority_is_reported_even_if_another_empty_server_stops_first() {
     let answers = [running(follower(1, &[1, 2, 3], 1)), answer_of(&empty(2, 3))];
     // The empty places may have answered before they became voters.
     assert_eq!(decide(&mut server, &answers, 1), Decision::Wait(Wait::Leader(vec![])));
-    assert!(matches!(decide(&mut server, &answers, 2), Decision::Wait(_)));
+    assert_matches!(decide(&mut server, &answers, 2), Decision::Wait(_));
     let lost = Decision::MajorityLost { empty: vec![2, 3], running: vec![ServerId(1)] };
     assert_eq!(decide(&mut server, &answers[..1], 3), lost);
 }

@@ -1,5 +1,7 @@
 //! An operator adds and removes servers, and changes their addresses.
 
+use std::assert_matches;
+
 use crate::kv::roster::State;
 use crate::raft::Refused;
 use crate::raft::types::ServerId;
@@ -156,7 +158,7 @@ fn a_voter_that_the_majority_needs_keeps_its_peer_address() {
     let mut cluster = cluster_of(3);
     cluster.stop(3);
     let refused = cluster.leader().set_addresses(2, addresses("moved"));
-    assert!(matches!(refused, Err(AdmissionError::NoMajority { .. })), "{refused:?}");
+    assert_matches!(refused, Err(AdmissionError::NoMajority { .. }));
     assert_eq!(
         cluster.leader().set_addresses(7, addresses("moved")),
         Err(AdmissionError::Vacant(7))

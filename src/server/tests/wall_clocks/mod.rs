@@ -2,6 +2,8 @@
 
 mod old_state;
 
+use std::assert_matches;
+
 use super::cluster::{Cluster, Setup};
 use super::support::{read, stale_read, write};
 use crate::kv::bytes::Bytes;
@@ -359,7 +361,7 @@ fn no_linearizable_read_returns_an_overdue_key_while_nothing_commits() {
     assert_eq!(cluster.ask(1, read(get("other"))), value);
     assert_eq!(cluster.ask(2, stale_read(get("lock"))), value);
     let others = Query::Range { from: "m".into(), to: None, limit: RangeLimit::First(10) };
-    assert!(matches!(cluster.ask(3, read(others)), Answer::Done(_)));
+    assert_matches!(cluster.ask(3, read(others)), Answer::Done(_));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! An encrypted link behaves like a plain one.
 
+use std::assert_matches;
+
 use super::*;
 use crate::raft::types::Index;
 use crate::server::gateway::message::{MessageBatch, PeerMessage};
@@ -55,7 +57,7 @@ fn each_side_notices_that_the_other_has_closed_without_a_tls_alert() {
     let (link, mut inbound) = link();
     assert!(link.check_open(), "TLS leaves nothing unread that looks like a close");
     link.close();
-    assert!(matches!(receive(&mut inbound), Err(ReceiveError::Closed)));
+    assert_matches!(receive(&mut inbound), Err(ReceiveError::Closed));
 
     let link = self::link().0;
     let start = Instant::now();

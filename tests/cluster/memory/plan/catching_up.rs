@@ -1,5 +1,7 @@
 //! A follower that returns fetches as little as it can, and never holds the store twice.
 
+use std::assert_matches;
+
 use super::MIB;
 use super::client::{Outcome, request};
 use super::dataset::{FILLER_BYTES, set_filler};
@@ -37,10 +39,7 @@ fn a_snapshot_replaces_a_state_beside_which_it_does_not_fit() {
             servers.bring_back(follower);
         }
         let as_reader = servers.pipeline(follower, ["AUTH reader x", "DEL k"].map(request).into());
-        assert!(
-            matches!(&as_reader, Outcome::Invalid(it) if it.contains("NOPERM")),
-            "{as_reader:?}"
-        );
+        assert_matches!(&as_reader, Outcome::Invalid(it) if it.contains("NOPERM"));
         assert_eq!(servers.call(follower, "DBSIZE").number(), keys);
     }
     servers.assert_alive();

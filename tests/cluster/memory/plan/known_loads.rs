@@ -1,6 +1,7 @@
 //! Ordinary loads that each fill one of a server's pools. One server is enough for most, because
 //! all servers apply the same entries.
 
+use std::assert_matches;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -100,7 +101,7 @@ fn unread_pops_stop_before_they_fill_the_server() {
     });
     assert!(last_pop.0 < JOBS, "nothing was popped");
     let reply = servers.answered(1, servers.connect(1).call(&request("SET other 1")));
-    assert!(matches!(reply.outcome(), Outcome::Done), "another client's write gets {reply:?}");
+    assert_matches!(reply.outcome(), Outcome::Done, "another client's write gets {reply:?}");
     drop(worker);
     // The worker's host has received the first few replies.
     servers.wait_for("the jobs return", || (jobs() > JOBS / 6 * 5).then_some(()));

@@ -1,5 +1,6 @@
 //! A damaged server rejoins as a replacement, and the scrub finds damage before that.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{FileExt, symlink};
@@ -66,7 +67,7 @@ fn heal(cluster: &Cluster, keys: &mut Vec<String>, generation: u32, damage: fn(&
     damage(&cluster.data(3));
     let before = files(&cluster.data(3));
     let plain = cluster.serve_refused(3, &cluster.data(3));
-    assert!(matches!(plain.status.code(), Some(4 | 5)), "{}", text(&plain));
+    assert_matches!(plain.status.code(), Some(4 | 5), "{}", text(&plain));
     bootstrap(cluster, 3);
     wait_for_voters(cluster, &[1, 2, 3 + 1000 * generation]);
     (0..3).for_each(|_| write_and_check(cluster, 3, keys));

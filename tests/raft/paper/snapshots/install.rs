@@ -1,5 +1,7 @@
 //! InstallSnapshot at the follower, in the order of Figure 13.
 
+use std::assert_matches;
+
 use raft_server::raft::message::Message;
 use raft_server::raft::{Apply, SnapshotWork};
 
@@ -183,11 +185,8 @@ fn the_state_machine_is_restored_from_the_snapshot() {
     let mut follower = installed(&[(1, 1)]);
     follower.step(LEADER, append(term(3)).after(5, 2).entries(&[(6, 3)]).leader_commit(6));
     let applies = follower.take_applies(usize::MAX);
-    assert!(
-        matches!(&applies[..], [Apply::Restore(first), Apply::Entry(next)]
-            if *first == snapshot(5, 2) && next.id == at(6, 3)),
-        "{applies:?}"
-    );
+    assert_matches!(&applies[..], [Apply::Restore(first), Apply::Entry(next)]
+            if *first == snapshot(5, 2) && next.id == at(6, 3));
     assert!(follower.take_applies(usize::MAX).is_empty());
 }
 

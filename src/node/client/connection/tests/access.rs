@@ -2,6 +2,8 @@
 
 mod restart;
 
+use std::assert_matches;
+
 use super::*;
 use crate::config::limits::{
     CONNECTION_FAILURES_MAX, UNAUTHENTICATED_REPLY_BYTES_MAX, UNAUTHENTICATED_REQUESTS_MAX,
@@ -91,7 +93,7 @@ impl Server {
     /// A connection whose next request has slot 1.
     fn log_in(&self, is_confirmed: bool) -> Driver {
         let mut driver = self.connect();
-        assert!(matches!(driver.receive("AUTH alice secret\n"), DriverAction::Authenticate(_)));
+        assert_matches!(driver.receive("AUTH alice secret\n"), DriverAction::Authenticate(_));
         driver.connection.complete_authentication(self.accept_alice(is_confirmed), driver.now);
         assert_eq!(driver.send(), "+OK\n");
         driver
@@ -119,7 +121,7 @@ fn auth_waits_for_the_requests_before_it_and_those_behind_it_wait_for_auth() {
     let mut driver = server.connect();
     assert_eq!(driver.receive("INCR n\nAUTH alice secret\nINCR n\n"), DriverAction::Wait);
     driver.answer(0, 1);
-    assert!(matches!(driver.receive(""), DriverAction::Authenticate(_)));
+    assert_matches!(driver.receive(""), DriverAction::Authenticate(_));
     assert_eq!((driver.receive(""), driver.revisions()), (DriverAction::Wait, vec![Some(0)]));
     driver.connection.complete_authentication(server.accept_alice(true), driver.now);
     assert_eq!((driver.receive(""), driver.revisions()), (READ, vec![Some(0), Some(1)]));
@@ -243,7 +245,7 @@ fn being_local_matters_only_to_a_client_without_a_password_in_an_open_cluster() 
     alice.receive("RESET\n");
     assert!(!alice.connection.is_identified());
 
-    assert!(matches!(anonymous.receive("RAFT SNAPSHOT\n"), DriverAction::Execute(_)));
+    assert_matches!(anonymous.receive("RAFT SNAPSHOT\n"), DriverAction::Execute(_));
     server.set("default", Rule::AddPassword(hash()));
     anonymous.connection.follow_users(Instant::now());
     assert!(anonymous.connection.authorized_revision().is_err(), "it was parsed too early");

@@ -1,5 +1,7 @@
 //! What follows a refusal, and where the refused pipeline ends.
 
+use std::assert_matches;
+
 use super::*;
 use crate::kv::request::{Proposal, RequestId, encoding};
 use crate::node::client::connection::pipeline::{PAUSE, WITHHOLD_MAX};
@@ -124,10 +126,7 @@ fn admin_commands_and_feeds_are_refused_but_session_commands_are_answered() {
 fn a_refused_command_refuses_the_rest_of_its_pipeline() {
     for command in ["RAFT TRANSFER", "FEED a"] {
         let mut driver = driver();
-        assert!(matches!(
-            driver.receive(&format!("{command}\nINCR n\n")),
-            DriverAction::Execute(_)
-        ));
+        assert_matches!(driver.receive(&format!("{command}\nINCR n\n")), DriverAction::Execute(_));
         driver.connection.complete_command(Reply::busy("not now"));
         assert!(driver.pause());
         assert_eq!(driver.send_words(), ["-TRYAGAIN"; 2]);

@@ -1,5 +1,7 @@
 //! Published messages.
 
+use std::assert_matches;
+
 use super::{Driver, DriverAction, driver};
 use crate::config::limits::SUBSCRIBER_BACKLOG_BYTES_MAX;
 use crate::kv::reply::Reply;
@@ -163,7 +165,7 @@ fn a_wait_begins_only_when_the_gateway_has_answered_an_earlier_subscription() {
     assert!(confirm(&mut driver, 1));
     assert_eq!(driver.receive(""), DriverAction::Wait);
     driver.connection.accept_answer(Slot(2), Answer::Done(Reply::Ok));
-    assert!(matches!(driver.receive(""), DriverAction::Join(_)));
+    assert_matches!(driver.receive(""), DriverAction::Join(_));
 }
 
 #[test]

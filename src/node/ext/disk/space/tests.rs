@@ -1,3 +1,4 @@
+use std::assert_matches;
 use std::fs;
 
 use tempfile::{TempDir, tempdir};
@@ -174,7 +175,7 @@ fn set_aside_files_are_named_only_while_the_file_system_is_short_of_space() {
         fixture.harness.server.measurements.disk_space.lock().problems()
     };
     assert_eq!(problems(Level::Ample, 700, 0), []);
-    assert!(matches!(&problems(Level::Low, 950, 1000)[..], [it] if it.kind == "disk-full"));
+    assert_matches!(&problems(Level::Low, 950, 1000)[..], [it] if it.kind == "disk-full");
     let found = problems(Level::Ample, 701, 0);
     assert_eq!([&found[0].kind, &found[1].kind], ["disk-low", "set-aside-files"]);
     assert!(found[1].what.ends_with(".damaged-1 (77 bytes)") && !found[1].what.contains(".snap"));
