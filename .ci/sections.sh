@@ -341,7 +341,9 @@ run_laptop_tests() { laptop tests; }
 run_laptop_clients() { laptop clients; }
 
 run_macos() {
-    local platform=aarch64-apple-darwin version=1.96 directory=$target/macos
+    local platform=aarch64-apple-darwin version directory
+    version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+    directory=$target/macos-$version
     # The build scripts of `ring`, Lua and mimalloc need Apple's C compiler, and a check needs
     # nothing that they build.
     local ring
@@ -359,9 +361,9 @@ run_macos() {
     [[ -x $directory/rust/bin/cargo ]] ||
         micromamba create --yes --prefix "$directory/rust" --channel conda-forge --no-deps \
             "rust=$version" "rust-std-$platform=$version" \
-            "rust-std-$(rustc --print host-tuple)=$version"
-    # The newest library for macOS there is older than the Rust that the project requires.
-    PATH=$directory/rust/bin:$PATH "${check[@]}" --ignore-rust-version --target-dir "$directory"
+            "rust-std-$(rustc --print host-tuple)=$version" ||
+        { echo "cannot run: no standard library of Rust $version for macOS was installed"; exit 1; }
+    PATH=$directory/rust/bin:$PATH "${check[@]}" --target-dir "$directory"
 }
 
 # ---- speed ----
