@@ -59,14 +59,19 @@ soak speed-entries     12  the limits on the time of an entry
 soak speed-grader       5  the limit on the time of grading'
 
 logs=$target/ci
+# The last verdict of each section of the soak. It is committed, so that a run can go on elsewhere.
+verdicts=.ci/verdicts.txt
 
 usage() {
     cat <<TEXT
-usage: .ci/$1 [--failed] [--changed] [NAME]...
+usage: .ci/$1 [--failed] [--changed] [--resume] [NAME]...
+       .ci/$1 --table
 
 Runs the named sections, or else those marked "$1". A name such as lint selects all of lint-*.
 --failed selects the sections that this script has failed or not reached, and not passed since.
 --changed selects its sections that the changes since the last release touch.
+--resume selects the sections of the soak that have not passed, or that were touched since they did.
+The soak records each verdict with its commit in $verdicts, and --table prints them.
 Only a failure in lint stops the later groups. The logs are in $logs.
 Needs an otherwise idle Debian or Ubuntu, Rust with rustfmt and clippy, and Node.js 26 or later
 with npm. It installs the rest. The numbers are the usual minutes on two cores.
@@ -75,10 +80,10 @@ $SECTIONS
 TEXT
 }
 
-# Whether the work tree differs from the last release in what a section checks. Without that
-# release in the history, everything counts as changed.
-has_changed() {
-    local paths release server=(src/{raft,server,storage,kv,protocol,node,transport,config,main.rs})
+# Whether the work tree differs from a commit in what a section checks. Without that commit in the
+# history, everything counts as changed.
+has_changed() { # has_changed SECTION COMMIT
+    local paths server=(src/{raft,server,storage,kv,protocol,node,transport,config,main.rs})
     case $1 in
         mutants | sim-* | abort) paths=("${server[@]}" src/{sim,lab/mutants} tests/sim) ;;
         wide-raft) paths=(src/raft tests/raft) ;;
@@ -95,19 +100,58 @@ has_changed() {
         old-builds) paths=(tests/data/releases.txt) ;;
         *) paths=(.) ;;
     esac
-    read -r release _ < <(tail -n 1 tests/data/releases.txt)
     # A changed dependency touches every section.
-    ! git diff --quiet "$release" -- "${paths[@]}" ||
-        git diff "$release" -- Cargo.lock | grep '^[+-]checksum' >/dev/null
+    ! git diff --quiet "$2" -- "${paths[@]}" ":!$verdicts" 2>/dev/null ||
+        git diff "$2" -- Cargo.lock | grep '^[+-]checksum' >/dev/null
+}
+
+# The commit that is checked out. With uncommitted changes it is a name that no commit has, so that
+# the verdict never counts as current.
+current_commit() {
+    local changes
+    changes=$(git status --porcelain -- . ":!$verdicts")
+    echo "$(git rev-parse --short=8 HEAD)${changes:++changes}"
+}
+
+record_verdict() { # record_verdict SECTION RESULT COMMIT TIME
+    local others
+    others=$(grep -v "^$1 " "$verdicts")
+    printf '%s\n%-18s %-7s %-16s %s\n' "$others" "$@" >"$verdicts"
+}
+
+# Whether a section has passed, and nothing that it checks has changed since.
+has_current_verdict() {
+    local result commit
+    read -r _ result commit _ < <(grep "^$1 " "$verdicts") &&
+        [[ $result == passed ]] && ! has_changed "$1" "$commit"
+}
+
+print_verdicts() {
+    local owner name line total=0 current=0
+    while read -r owner name _; do
+        [[ $owner == soak ]] || continue
+        total=$((total + 1))
+        line=$(grep "^$name " "$verdicts") || printf -v line '%-18s not run' "$name"
+        if has_current_verdict "$name"; then
+            current=$((current + 1))
+        elif [[ $line == *' passed '* ]]; then
+            line+='  changed since'
+        fi
+        echo "$line"
+    done <<<"$SECTIONS"
+    echo "soak at $(current_commit): $current of $total sections have passed, and are unchanged since"
 }
 
 # Prints the sections that the arguments select, in the order of the table.
 select_sections() { # select_sections SCRIPT ARGUMENT...
-    local owner name words=" ${*:2} "
+    local owner name release words=" ${*:2} "
+    read -r release _ < <(tail -n 1 tests/data/releases.txt)
     while read -r owner name _; do
         if [[ $# == 1 && $owner == "$1" || $words == *" $name "* || $words == *" ${name%%-*} "* ||
             $words == *' --failed '* && -e $logs/$name.pending-$1 ]] ||
-            { [[ $words == *' --changed '* && $owner == "$1" ]] && has_changed "$name"; }; then
+            { [[ $words == *' --resume '* && $owner == soak ]] && ! has_current_verdict "$name"; } ||
+            { [[ $words == *' --changed '* && $owner == "$1" ]] && has_changed "$name" "$release"; }
+        then
             echo "$name"
         fi
     done <<<"$SECTIONS"
@@ -128,10 +172,14 @@ run_section() (
 minutes() { printf '%3d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
 main() { # main SCRIPT ARGUMENT...
-    local name names start result table='' has_lint_failed=false
+    local name names start result commit duration table='' has_lint_failed=false
     local -A count=([passed]=0 [FAILED]=0 [skipped]=0)
     for name in "${@:2}"; do
-        case $name in -h | --help) usage "$1"; return ;; --failed | --changed) continue ;; esac
+        case $name in
+            -h | --help) usage "$1"; return ;;
+            --table) print_verdicts; return ;;
+            --failed | --changed | --resume) continue ;;
+        esac
         [[ -n $(select_sections "$1" "$name") ]] ||
             { echo "there is no section $name; see .ci/$1 --help" >&2; return 2; }
     done
@@ -144,7 +192,7 @@ main() { # main SCRIPT ARGUMENT...
     set +e
     trap 'exit 130' INT
     for name in $names; do
-        start=$SECONDS result=skipped
+        start=$SECONDS result=skipped commit=$(current_commit)
         if [[ $name == lint-* ]] || ! $has_lint_failed; then
             printf '\n==== %s ====\n' "$name"
             run_section "$name" </dev/null 2>&1 | tee -- "$logs/$name.log"
@@ -153,8 +201,13 @@ main() { # main SCRIPT ARGUMENT...
         [[ $result != passed ]] || rm -f -- "$logs/$name".pending-*
         [[ $result != FAILED || $name != lint-* ]] || has_lint_failed=true
         count[$result]=$((${count[$result]} + 1))
-        table+=$(printf '\n%-18s %-7s %s' "$name" "$result" "$(minutes $((SECONDS - start)))")
+        duration=$(minutes $((SECONDS - start)))
+        table+=$(printf '\n%-18s %-7s %s' "$name" "$result" "$duration")
+        if [[ $SECTIONS == *"soak $name "* && $result != skipped ]]; then
+            record_verdict "$name" "$result" "$commit" "$duration"
+        fi
     done
+    if [[ $1 == soak ]]; then echo; print_verdicts; fi
     printf '%s\n%-26s %s\n' "$table" total "$(minutes "$SECONDS")"
     echo "sections: ${count[passed]} passed, ${count[FAILED]} failed, ${count[skipped]} skipped"
     [[ ${count[FAILED]} == 0 ]] || { echo "See $logs, then run: .ci/$1 --failed"; return 1; }
