@@ -9,6 +9,7 @@
 //! | a client that uses ONCE | its own name and sequence number | `OnceTable` |
 //!
 //! Both tables are part of the replicated state, so every server ignores the same entries.
+//! A gateway's session caches no replies, because the gateway applies the entry itself.
 
 mod capacity;
 mod evicted;

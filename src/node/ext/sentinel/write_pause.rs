@@ -13,7 +13,8 @@
 //! Step 3 spares a client that connects, sends its writes and closes without waiting for the
 //! replies. It has not closed because of the announcement, and will not send them again. One that
 //! has connected earlier cannot be told from a library that will, and loses its writes. So there
-//! is no pause unless some client of the cluster has subscribed to the announcement.
+//! is no pause unless some client of the cluster has subscribed to the announcement. A server that
+//! runs 0.2.0, or does not report whether it has such subscribers, counts as having some.
 
 use std::thread;
 use std::time::{Duration, Instant};

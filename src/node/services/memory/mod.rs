@@ -1,5 +1,6 @@
 //! Keeps the server within its [memory plan](crate::config::memory).
 //!
+//! The pools cannot count the old data that a view holds, so the server also measures its memory.
 //! The [`gauge`] measures, the [`policy`] decides, and the other files act. Whoever lacks memory
 //! waits if possible. A client is *evicted* (disconnected) only if others need its memory.
 //!
