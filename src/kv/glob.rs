@@ -147,7 +147,7 @@ pub(crate) fn match_within(pattern: &[u8], text: &[u8], steps_max: usize) -> (Op
             ([b'*', after @ ..], _) => {
                 last_star = Some((after, text));
                 pattern = after;
-                steps = steps + 1;
+                steps += 1;
                 continue;
             }
             (_, []) => return (Some(false), steps),

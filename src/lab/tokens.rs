@@ -21,7 +21,7 @@ pub(super) fn tokenize(code: &str) -> Vec<Token<'_>> {
         let rest = &code[offset..];
         let blank = blank_length(rest);
         if blank > 0 {
-            offset = offset + blank;
+            offset += blank;
             spaced = true;
             continue;
         }
@@ -29,7 +29,7 @@ pub(super) fn tokenize(code: &str) -> Vec<Token<'_>> {
             rest.find(|next| !is_word(next)).unwrap_or(rest.len()).max(first.len_utf8())
         });
         tokens.push(Token { text: &rest[..length], offset, spaced });
-        offset = offset + length;
+        offset += length;
         spaced = false;
     }
     tokens

@@ -125,7 +125,7 @@ impl ReplyBuilder {
                     self.open.last_mut().filter(|it| it.shape.is_none() && it.items.is_empty());
                 let list = list.ok_or("a reply has a misplaced mark")?;
                 list.shape = Some(shape);
-                list.len = list.len - 1;
+                list.len -= 1;
                 None
             }
         };

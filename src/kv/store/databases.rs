@@ -200,8 +200,8 @@ impl Databases {
         for (database, store) in sooner.iter_mut().chain(later) {
             entry.database = *database;
             let (its_removed, keys) = store.advance(entry, timestamp_ms, removed_max - removed);
-            removed = removed + its_removed;
-            changed = changed + keys;
+            removed += its_removed;
+            changed += keys;
         }
         self.last_expired.0 = changed as u64;
         entry.database = Database::FIRST;

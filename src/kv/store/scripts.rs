@@ -214,8 +214,8 @@ impl ScriptTable {
     fn put(&mut self, digest: Sha1, script: StoredScript) {
         self.take(&digest);
         let (count, bytes) = &mut self.totals[script.status as usize];
-        *count = *count + 1;
-        *bytes = *bytes + script.text.len();
+        *count += 1;
+        *bytes += script.text.len();
         self.sum.add(script.hash(&digest));
         self.by_age.insert((script.status, script.since_ms, digest));
         self.by_digest.insert(digest, script);
@@ -224,8 +224,8 @@ impl ScriptTable {
     fn take(&mut self, digest: &Sha1) -> Option<StoredScript> {
         let script = self.by_digest.remove(digest)?;
         let (count, bytes) = &mut self.totals[script.status as usize];
-        *count = *count - 1;
-        *bytes = *bytes - script.text.len();
+        *count -= 1;
+        *bytes -= script.text.len();
         self.sum.subtract(script.hash(digest));
         self.by_age.remove(&(script.status, script.since_ms, *digest));
         Some(script)

@@ -50,7 +50,7 @@ fn follow(pairs_max: usize, mut run: impl FnMut(Query) -> Reply) -> (Vec<Reply>,
         let [Reply::Value(next), Reply::List(list)] = &page[..] else { panic!("{page:?}") };
         assert!(list.len() <= 2 * pairs_max);
         keys.extend(list.iter().step_by(2).cloned());
-        pages = pages + 1;
+        pages += 1;
         cursor = next.clone();
         if cursor == bytes("0") {
             return (keys, pages);

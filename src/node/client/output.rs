@@ -177,7 +177,7 @@ impl Output {
                 let (part, later) = rest.split_at(rest.len().min(count).min(bytes_max - out.len()));
                 out.extend_from_slice(part);
                 rest = later;
-                count = count - part.len();
+                count -= part.len();
             }
             count == 0
         };

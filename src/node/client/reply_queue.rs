@@ -505,7 +505,7 @@ impl ReplyQueue {
             let earlier_bytes = self.output.unsent_bytes();
             let mut protocol = self.audible(protocol);
             if self.repeated_requests > 0 && arrival.is_some() {
-                self.repeated_requests = self.repeated_requests - 1;
+                self.repeated_requests -= 1;
                 protocol = Protocol::Silence;
                 self.is_mute |= matches!(response, Response::Reply(Reply::Error(_)));
             }

@@ -170,7 +170,7 @@ pub(crate) const LISTED: [CommandId; count_listed()] = {
             }
             if at == LISTED_FIRST.len() {
                 at = next;
-                next = next + 1;
+                next += 1;
             }
             listed[at] = id;
         }

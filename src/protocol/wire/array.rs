@@ -186,7 +186,7 @@ impl Array {
             self.arguments.push(Bytes::from(argument));
             self.arguments_bytes += argument.len();
             self.declared_bytes += argument.len();
-            self.remaining = self.remaining - 1;
+            self.remaining -= 1;
             self.has_name = true;
             rest = after;
         }

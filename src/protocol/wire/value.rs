@@ -94,7 +94,7 @@ impl DeferredValue {
                 return false;
             }
             out.extend_from_slice(&sequence[skip..length]);
-            position = position + 1;
+            position += 1;
             skip = 0;
         }
         true
@@ -115,7 +115,7 @@ impl DeferredValue {
                 return false;
             }
             *sent -= length - self.skip;
-            self.position = self.position + 1;
+            self.position += 1;
             self.skip = 0;
         }
         true

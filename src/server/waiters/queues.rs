@@ -175,8 +175,8 @@ impl Queues {
         let mut expected: BTreeMap<&Source, (usize, usize)> = BTreeMap::new();
         for (source, elements) in claims {
             let (members, claimed) = expected.entry(source).or_default();
-            *members = *members + 1;
-            *claimed = *claimed + elements;
+            *members += 1;
+            *claimed += elements;
         }
         let counted = self.queues.iter().map(|(source, it)| (source, (it.members, it.claimed)));
         assert!(counted.eq(expected), "a queue counts its members and their claims");

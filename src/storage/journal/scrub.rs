@@ -118,11 +118,11 @@ impl Scan {
             while let Some((header, _)) =
                 batch_at(&window, at, self.journal_id, self.segment, &chain)
             {
-                at = at + header.batch_bytes();
+                at += header.batch_bytes();
                 chain = Chain::after(&header);
             }
             self.chain = Some(chain);
-            self.end_bytes = self.end_bytes + at as u64;
+            self.end_bytes += at as u64;
             window.drain(..at);
             wanted_bytes = match Header::decode(&window) {
                 None if window.len() < HEADER_BYTES => HEADER_BYTES,

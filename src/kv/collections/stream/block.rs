@@ -130,7 +130,7 @@ impl Block {
             let id = entry.ok_or("an entry of a stream is malformed")?.id;
             ensure(id > last_id, "the entries of a stream are not in order")?;
             last_id = id;
-            len = len + 1;
+            len += 1;
         }
         let is_possible =
             len > 0 && len <= block.added && block.added as usize <= STREAM_BLOCK_ENTRIES_MAX;

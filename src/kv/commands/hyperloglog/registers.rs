@@ -67,8 +67,8 @@ fn sigma(x: f64) -> f64 {
     let mut power = x;
     let mut weight = 0.5;
     series(x, || {
-        power = power * power;
-        weight = weight * 2.0;
+        power *= power;
+        weight *= 2.0;
         power * weight
     })
 }
@@ -79,7 +79,7 @@ fn tau(x: f64) -> f64 {
     let mut weight = 1.0;
     let next_term = || {
         root = root.sqrt();
-        weight = weight / 2.0;
+        weight /= 2.0;
         -(1.0 - root) * (1.0 - root) * weight
     };
     series(1.0 - x, next_term) / 3.0

@@ -189,10 +189,10 @@ impl<F> CommandRow<F> {
         let mut row = 0;
         while at < N {
             rows[at] = &tables[table][row];
-            at = at + 1;
-            row = row + 1;
+            at += 1;
+            row += 1;
             if row == tables[table].len() {
-                table = table + 1;
+                table += 1;
                 row = 0;
             }
         }

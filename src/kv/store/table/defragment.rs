@@ -29,11 +29,11 @@ impl Table {
     pub(in crate::kv::store) fn defragment(&mut self, cursor: &mut DefragmentCursor) {
         cursor.work_bytes += VISIT_BYTES;
         if cursor.group * GROUP_ROWS >= self.len() {
-            cursor.store = cursor.store + 1;
+            cursor.store += 1;
             cursor.group = 0;
             cursor.large = 0;
         } else if self.defragment_group(cursor).is_none() {
-            cursor.group = cursor.group + 1;
+            cursor.group += 1;
             cursor.large = 0;
         }
     }

@@ -23,7 +23,7 @@ fn compare_with_twin(commands: fn(usize, &str) -> String) -> Client {
         let expected = &twin.server.machine;
         if machine.defragment(&mut cursor, [1, 1000, 30_000][random.usize(..3)]) {
             cursor = DefragmentCursor::default();
-            passes = passes + 1;
+            passes += 1;
         }
         assert_eq!(machine.state_hash(), expected.state_hash(), "round {round}");
         assert_eq!(machine.memory_bytes(), expected.memory_bytes(), "round {round}");

@@ -99,7 +99,7 @@ impl Cluster<'_, '_> {
                 done = 0;
                 pending = None;
             } else if let Some(&is_done) = pending.and_then(|id| self.history.replies.get(&id)) {
-                done = done + usize::from(is_done);
+                done += usize::from(is_done);
                 pending = None;
             }
             let is_behind = |id: &&ServerId| self.servers[id].applied < self.history.applied.len();

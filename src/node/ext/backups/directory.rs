@@ -97,8 +97,8 @@ impl BackupDirectory {
         for (size_bytes, path, goal_bytes) in files {
             if free_bytes < goal_bytes {
                 remove_if_present(&path)?;
-                free_bytes = free_bytes + size_bytes;
-                removed = removed + 1;
+                free_bytes += size_bytes;
+                removed += 1;
             }
         }
         Ok(removed)

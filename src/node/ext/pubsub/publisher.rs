@@ -78,8 +78,8 @@ impl Round {
             let delivery = Delivery::Message(self.pushes.len(), number);
             self.deliveries.entry(client).or_default().push(delivery);
         }
-        self.count = self.count + listeners.len();
-        self.bytes = self.bytes + push.heap_bytes();
+        self.count += listeners.len();
+        self.bytes += push.heap_bytes();
         self.pushes.push((index, push));
     }
 }

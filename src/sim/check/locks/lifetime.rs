@@ -75,7 +75,7 @@ impl Lifetimes {
             let interval = || tick(position).appended_at - tick(position - 1).appended_at;
             if !is_established || self.ms_max(interval()) > LEASE_STALL_MS {
                 grace_ms = LEASE_GRACE_MS + LEASE_STALL_MS;
-                rounding_ms = rounding_ms + 1;
+                rounding_ms += 1;
             } else if position > first {
                 counted += interval();
             }

@@ -48,7 +48,7 @@ impl Reads {
     pub(super) fn note_voters(&mut self, voters: &Membership) {
         if self.voters != *voters {
             self.voters = voters.clone();
-            self.voter_changes = self.voter_changes + 1;
+            self.voter_changes += 1;
         }
     }
 }

@@ -47,7 +47,7 @@ impl Host for Counter {
 
     fn restart(&mut self) {
         self.calls = 0;
-        self.restarts = self.restarts + 1;
+        self.restarts += 1;
     }
 }
 

@@ -151,8 +151,8 @@ fn a_client_that_never_pauses_gets_its_replies_and_is_disconnected() {
     let mut sent = 2;
     while driver.receive("INCR n\n") != DriverAction::Continue {
         assert!(driver.now < start + WITHHOLD_MAX);
-        driver.now = driver.now + PAUSE / 2;
-        sent = sent + 1;
+        driver.now += PAUSE / 2;
+        sent += 1;
     }
     assert_eq!(driver.send_words(), vec!["-TRYAGAIN"; sent]);
     assert_eq!((driver.receive(""), driver.slots()), (DriverAction::ShutDownOutput, vec![0]));

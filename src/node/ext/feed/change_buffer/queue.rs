@@ -88,7 +88,7 @@ impl EventQueue {
         }
         let step = event.index - self.last_index;
         self.last_index = event.index;
-        self.len = self.len + 1;
+        self.len += 1;
         self.chunks.back_mut().expect("the last chunk has space").push(event, step);
     }
 
@@ -161,8 +161,8 @@ impl Chunk {
         let event = match self.bytes[cursor.bytes..] {
             [WHOLE, ..] => {
                 let event = self.whole[cursor.whole].as_ref().expect("it has not been dropped");
-                cursor.bytes = cursor.bytes + 1;
-                cursor.whole = cursor.whole + 1;
+                cursor.bytes += 1;
+                cursor.whole += 1;
                 Queued::from(event)
             }
             [key_length, value_length, database, step, ref rest @ ..] => {
@@ -175,7 +175,7 @@ impl Chunk {
             }
             _ => return None,
         };
-        cursor.events = cursor.events + 1;
+        cursor.events += 1;
         cursor.index = event.index - self.first_index;
         Some(event)
     }

@@ -72,7 +72,7 @@ impl<'a> Encoder<'a> {
         let mut greatest = 0;
         for entry in cost::entries(self.call.lua, table)? {
             let Value::Integer(key @ 1..=INT_MAX) = entry?.0 else { return Ok(0) };
-            count = count + 1;
+            count += 1;
             greatest = greatest.max(key);
         }
         let Settings { sparse_ratio, sparse_safe, convert_sparse, .. } = self.settings;

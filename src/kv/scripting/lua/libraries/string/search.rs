@@ -149,7 +149,7 @@ fn substitute(call: &Arguments<'_>) -> Result<Vec<Value>> {
         expand(&mut output, &template, &matcher, &subject, &found)?;
         copied = found.end;
         from = found.end.max(found.start + 1);
-        count = count + 1;
+        count += 1;
     }
     output.push(&subject[copied..])?;
     Ok(vec![output.finish()?, Value::Number(count as f64)])
