@@ -54,6 +54,15 @@ test('the address has the caption, so a link, a reload and Back return to it', a
   }
 });
 
+test('a reload returns to a step between two captions', async () => {
+  await open('figure-8', 4);
+  const step = Number(await page.getAttribute('.player', 'data-step')) + 3;
+  for (let press = 0; press < 3; press += 1) await page.keyboard.press('ArrowRight');
+  await page.waitForURL(/#lessons\/figure-8\/4\+3$/);
+  await page.reload();
+  await page.waitForSelector(`.player[data-step="${step}"]`);
+});
+
 test('Play leaves time to read each caption, and stops at a question', async () => {
   await open('basics', 1);
   const speed = 16;

@@ -9,10 +9,11 @@ import { POLL_MS } from './model/server.js';
 import { judge } from './model/verdict.js';
 import { Connection } from './net/connection.js';
 import { ApiError, request } from './net/http.js';
+import { createLessonLoader } from './net/lessons.js';
 import { createPoller } from './net/poller.js';
 import { createClusterView } from './views/cluster.js';
 import { createGate } from './views/gate.js';
-import { Shell, parseHash } from './views/shell.js';
+import { Shell, tabOf } from './views/shell.js';
 
 const INTERVALS_MS = { cluster: POLL_MS, metrics: 1000, lessons: null };
 /** The browser often shares its processor with the servers, so it draws 30 frames a second. */
@@ -21,10 +22,13 @@ const REDUCED_MOTION = matchMedia('(prefers-reduced-motion: reduce)');
 
 const gate = createGate();
 const shell = new Shell(gate.element, () => logOut(null));
-const lessons = createLessons(shell.views.lessons);
+const lessons = createLessons(shell.views.lessons, {
+  load: createLessonLoader(),
+  subject: 'the same Raft code that this cluster uses',
+});
 const poller = createPoller(poll, () => (live ? INTERVALS_MS[tab] : null));
 
-let { tab } = parseHash(location.hash);
+let tab = tabOf(location.hash);
 let animation = 0;
 let drawnAt = 0;
 /** The server that has sent this page. @type {number | undefined} */
@@ -41,10 +45,9 @@ void admit('', null);
 
 /** @returns {void} */
 function navigate() {
-  const target = parseHash(location.hash);
-  tab = target.tab;
+  tab = tabOf(location.hash);
   showTab();
-  if (tab === 'lessons') lessons.show(target.lesson, target.caption);
+  if (tab === 'lessons') lessons.show(location.hash);
   else lessons.hide();
 }
 

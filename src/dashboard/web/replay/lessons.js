@@ -1,12 +1,11 @@
-// The Lessons tab: the list of lessons, or the player with one of them. The address names the
-// lesson and the number of its caption, as in `#lessons/figure-8/4`.
+// The list of lessons, or the player with one of them: the Lessons tab, and `lessons.html`.
 
 import { html } from '../shared/dom.js';
+import { ADDRESS_DELAY_MS, keepInAddress, parsePlace } from './address.js';
 import { createPlayer } from './player.js';
 
 /** @import {Recording} from './recording.js' */
 
-const LOAD_TIMEOUT_MS = 10_000;
 const PAPER = { href: 'https://raft.github.io/raft.pdf', target: '_blank', rel: 'noreferrer' };
 
 /**
@@ -16,46 +15,34 @@ const PAPER = { href: 'https://raft.github.io/raft.pdf', target: '_blank', rel: 
 
 /**
  * @param {HTMLElement} container
- * @returns {{show(name?: string, caption?: number): void, hide(): void}}
+ * @param {object} source
+ * @param {(name: string) => Promise<unknown>} source.load Loads a file of `lessons/`.
+ * @param {string} source.subject What the introduction calls the code that the lessons run.
+ * @returns {{show(hash: string): void, hide(): void}}
  */
-export function createLessons(container) {
+export function createLessons(container, { load, subject }) {
   const root = html('div', { class: 'lessons' });
   container.append(root);
   const pageTitle = document.title;
-  /** @type {Map<string, unknown>} The files fetched so far. They outlast the server. */
-  const files = new Map();
   /** @type {{destroy(): void} | null} */
   let player = null;
   /** Counts the changes of view, so that a late answer does not replace a newer view. */
   let generation = 0;
-
-  /** @type {(name: string) => Promise<unknown>} */
-  async function load(name) {
-    if (!files.has(name)) {
-      const signal = AbortSignal.timeout(LOAD_TIMEOUT_MS);
-      const response = await fetch(`assets/lessons/${name}.json`, { signal });
-      if (!response.ok) throw new Error(`status ${response.status}`);
-      files.set(name, await response.json());
-    }
-    return files.get(name);
-  }
-
-  /** A class kills and pauses servers, including the one that has sent this page. */
-  async function loadAll() {
-    for (const { name } of /** @type {Lesson[]} */ (await load('index'))) await load(name);
-  }
+  let addressTimer = 0;
 
   /** @returns {void} */
   function hide() {
     document.title = pageTitle;
     generation += 1;
+    clearTimeout(addressTimer);
     player?.destroy();
     player = null;
     root.replaceChildren();
   }
 
-  /** @type {(name?: string, caption?: number) => Promise<void>} */
-  async function show(name, caption = 1) {
+  /** @type {(hash: string) => Promise<void>} */
+  async function show(hash) {
+    const { name, caption, stepsAfter } = parsePlace(hash);
     hide();
     root.append(html('p', { class: 'lesson-list muted', role: 'status' }, 'Loading…'));
     const mine = generation;
@@ -65,47 +52,39 @@ export function createLessons(container) {
       const isKnown = lessons.some((lesson) => lesson.name === name);
       if (name && isKnown) recording = /** @type {Recording} */ (await load(name));
     } catch {
-      if (mine === generation) root.replaceChildren(failure(() => show(name, caption)));
+      if (mine === generation) root.replaceChildren(failure(() => show(hash)));
       return;
     }
     if (mine !== generation) return;
     document.title = `${recording?.title ?? 'Lessons'} · ${pageTitle}`;
-    if (!name || !recording) return root.replaceChildren(list(lessons, name));
+    if (!name || !recording) return root.replaceChildren(list(lessons, subject, name));
     const captions = recording.steps.flatMap((it, step) => (it.caption ? [step] : []));
     root.replaceChildren();
     player = createPlayer(root, recording, {
       links: linksFrom(lessons, name),
-      opening: captions[Math.min(caption, captions.length) - 1],
-      onStep: (step) => keepInAddress(name, captions.filter((it) => it <= step).length),
+      opening: captions[Math.min(caption, captions.length) - 1] + stepsAfter,
+      onStep(step) {
+        const shown = captions.filter((it) => it <= step).length;
+        const place = { name, caption: shown, stepsAfter: step - captions[shown - 1] };
+        clearTimeout(addressTimer);
+        if (place.stepsAfter === 0) keepInAddress(place);
+        else addressTimer = setTimeout(() => keepInAddress(place), ADDRESS_DELAY_MS);
+      },
     });
     // On a phone, a lesson needs the whole screen.
     root.scrollIntoView();
   }
 
-  loadAll().catch(() => {}); // `show` tries again, and reports a failure
   return { show, hide };
 }
 
 /**
- * Adds no entry to the history, so that Back leaves the lesson.
- * @param {string} name
- * @param {number} caption
- * @returns {void}
- */
-function keepInAddress(name, caption) {
-  const lesson = `#lessons/${name}`;
-  const hash = caption > 1 ? `${lesson}/${caption}` : lesson;
-  // The player runs on for a moment after the user has followed a link.
-  const isOpen = `${location.hash}/`.startsWith(`${lesson}/`);
-  if (isOpen && hash !== location.hash) history.replaceState(null, '', hash);
-}
-
-/**
  * @param {Lesson[]} lessons
+ * @param {string} subject
  * @param {string} [unknown] The name that was asked for, which is not a lesson's.
  * @returns {HTMLElement}
  */
-function list(lessons, unknown) {
+function list(lessons, subject, unknown) {
   const items = lessons.map(({ name, title, section, summary }, position) => {
     const link = html(
       'a',
@@ -118,7 +97,7 @@ function list(lessons, unknown) {
     return html('li', {}, link);
   });
   const introduction =
-    'Each lesson is a run of the same Raft code that this cluster uses, with the messages and ' +
+    `Each lesson is a run of ${subject}, with the messages and ` +
     'failures in a chosen order. Start with the first, which assumes nothing. The others name ' +
     'their sections of the Raft paper; “diss.” is Ongaro’s dissertation.';
   return html(

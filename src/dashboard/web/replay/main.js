@@ -3,12 +3,10 @@
 
 import { html } from '../shared/dom.js';
 import { createThemeButton } from '../shared/theme.js';
+import { ADDRESS_DELAY_MS } from './address.js';
 import { createPlayer } from './player.js';
 
 /** @import {Recording} from './recording.js' */
-
-/** Browsers limit how often a page may change its address. */
-const ADDRESS_DELAY_MS = 150;
 
 /**
  * @param {Recording} recording

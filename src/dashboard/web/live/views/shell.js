@@ -121,12 +121,11 @@ export class Shell {
 
 /**
  * @param {string} hash Such as `#lessons/election/3`.
- * @returns {{tab: Tab, lesson: string | undefined, caption: number}}
+ * @returns {Tab}
  */
-export function parseHash(hash) {
-  const [tab, lesson, number] = hash.slice(1).split('/');
-  const caption = parseInt(number, 10) || 1;
-  return { tab: tab === 'metrics' || tab === 'lessons' ? tab : 'cluster', lesson, caption };
+export function tabOf(hash) {
+  const [tab] = hash.slice(1).split('/');
+  return tab === 'metrics' || tab === 'lessons' ? tab : 'cluster';
 }
 
 /**
