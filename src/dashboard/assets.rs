@@ -21,6 +21,7 @@ pub const FILES: &[(&str, &str)] = files! {
     "live/commands.js"
     "live/login.js"
     "live/main.js"
+    "live/model/causes.js"
     "live/model/clocks.js"
     "live/model/cluster.js"
     "live/model/flights.js"

@@ -1,11 +1,13 @@
 // The live page's logic, without a browser: from reports to frames, events and the verdict.
 import assert from 'node:assert/strict';
+import fs from 'node:fs/promises';
 import { test } from 'node:test';
 import { ClusterModel } from '../../../src/dashboard/web/live/model/cluster.js';
 import { FLIGHTS_MAX } from '../../../src/dashboard/web/live/model/flights.js';
 import { EVENTS_MAX } from '../../../src/dashboard/web/live/model/timeline.js';
 import { judge } from '../../../src/dashboard/web/live/model/verdict.js';
 
+const LESSONS = new URL('../../../src/dashboard/web/lessons/', import.meta.url);
 const START = 1_000_000;
 const FAULTS = { cut_off: [], drop_percent: 0, delay_ms: 0, disk_ms: 0, slow_factor: 1 };
 
@@ -29,10 +31,10 @@ const event = (sequence, time_ms, text, topic = 'election') => ({ sequence, time
 const message = (sequence, time_ms, rest) =>
   ({ sequence, time_ms, from: 1, kind: 'Heartbeat', arrives_in_ms: 0, is_lost: false, ...rest });
 
-function feed(model, now, servers, { isDirect = false, cluster = 'blue' } = {}) {
+function feed(model, now, servers, { isDirect = false, cluster = 'blue', tookMs = 5 } = {}) {
   const entries = servers.map((server) => server(now));
   const report = { cluster, server: entries[0].id, servers: entries };
-  model.ingest(report, { isDirect, sentAt: now - 5, now });
+  model.ingest(report, { isDirect, sentAt: now - tookMs, now });
   return model;
 }
 
@@ -106,6 +108,67 @@ test("a slow report does not move a server's event behind a later one of the pag
   const model = new ClusterModel();
   model.timeline.add({ text: 'replies' }, START - 125);
   assert.deepEqual(texts(feed(model, START, [up(1, report)])), ['commits', 'replies']);
+});
+
+test('a slow reply is not taken for a clock that is behind', () => {
+  const model = feed(new ClusterModel(), START, [
+    up(1, { events: [event(1, START - 400, 'second')] }),
+    up(2, { time_ms: START - 280, events: [event(1, START - 401, 'first')] }),
+  ], { tookMs: 300 });
+  assert.deepEqual(texts(model), ['first', 'second']);
+});
+
+/** An effect, the text of its cause, and whether it needs that from half of the other voters. */
+const CAUSES = [
+  [/^n\d sees the higher term (\d+),.*/, 'starts an election for term $1,'],
+  [/^n\d votes for (n\d) in term (\d+)\.$/, '$1 starts an election for term $2,'],
+  [/^n\d refuses (n\d) its vote in term (\d+):.*/, '$1 .* for term $2\\b'],
+  [/^(n\d) has a majority.* term (\d+)\.$/, 'votes for $1 in term $2\\.', true],
+  [/^n\d accepts (n\d) as the leader of term (\d+)\.$/, '$1 has a majority.* term $2\\.'],
+  [/^n\d learns that index (\d+) .*/, 'commits up to index $1,'],
+  [/^(n\d) installs the snapshot up to index (\d+),.*/, 'sends $1 its snapshot up to index $2\\.'],
+];
+
+test('no effect precedes its cause, whichever clock is wrong and reports last', async () => {
+  const checked = new Set();
+  // The lessons have the sentences that the servers really write.
+  for (const name of ['election', 'split-vote', 'figure-8', 'snapshot']) {
+    const { steps, server_ids: voters } =
+      JSON.parse(await fs.readFile(new URL(`${name}.json`, LESSONS), 'utf8'));
+    const all = steps.flatMap((step) => step.events ?? []).filter((it) => it.server !== null);
+    for (const [wrong, errorMs] of voters.flatMap((id) => [[id, -150], [id, 150]])) {
+      const model = feed(new ClusterModel(), START, voters.map((id) => up(id)));
+      for (const id of [...voters.filter((it) => it !== wrong), wrong]) {
+        const time_ms = START + (id === wrong ? errorMs : 0);
+        const events = all.map((it, at) => ({ ...it, sequence: at + 1, time_ms: time_ms + at }))
+          .filter((it) => it.server === id);
+        feed(model, START + 1000, [up(id, { events, state: { voters } })], { isDirect: true });
+      }
+      const shown = model.timeline.events;
+      const ofServer = (events, id) => events.filter((it) => it.server === id).map((it) => it.text);
+      for (const id of voters) assert.deepEqual(ofServer(shown, id), ofServer(all, id));
+      assert.ok(shown.every((it, at) => at === 0 || shown[at - 1].at <= it.at), 'times ascend');
+      for (const [at, { text }] of shown.entries()) {
+        const rule = CAUSES.find(([effect]) => effect.test(text));
+        if (!rule) continue;
+        const cause = RegExp(text.replace(rule[0], rule[1]));
+        const count = (events) => events.filter((it) => cause.test(it.text)).length;
+        const needed = Math.min(rule[2] ? Math.floor(voters.length / 2) : 1, count(all));
+        assert.ok(count(shown.slice(0, at)) >= needed, `${name}, n${wrong} ${errorMs}: ${text}`);
+        if (needed > 0) checked.add(rule);
+      }
+    }
+  }
+  assert.deepEqual(CAUSES.filter((rule) => !checked.has(rule)), []);
+});
+
+test('a vote that the leader did not need stays after its victory', () => {
+  const vote = (id, ms) =>
+    up(id, { events: [event(1, START + ms, `n${id} votes for n1 in term 3.`)] });
+  const victory = event(1, START + 2, 'n1 has a majority, and becomes the leader of term 3.');
+  const servers = [up(1, { events: [victory] }), vote(2, 1), vote(3, 50)];
+  const model = feed(new ClusterModel(), START + 100, servers);
+  assert.deepEqual(texts(model).map((text) => text.slice(0, 2)), ['n2', 'n1', 'n3']);
 });
 
 test('an event is shown once, and a restart begins new sequence numbers', () => {

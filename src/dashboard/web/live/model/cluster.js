@@ -67,7 +67,7 @@ export class ClusterModel {
       if (isOvertaken || server.hasNewerThan(entry.report)) continue;
       server.askedAt = sentAt;
       server.bypassedRelay = isDirect ? this.#relay : null;
-      this.#update(server, entry, now);
+      this.#update(server, entry, sentAt, now);
     }
   }
 
@@ -144,10 +144,11 @@ export class ClusterModel {
   /**
    * @param {ServerRecord} server
    * @param {ServerEntry} entry
+   * @param {number} askedAt
    * @param {number} now
    * @returns {void}
    */
-  #update(server, entry, now) {
+  #update(server, entry, askedAt, now) {
     const { id, report } = entry;
     const run = server.report?.position.run;
     const intervalMs = now - server.updatedAt < STALE_MS ? now - server.updatedAt : POLL_MS;
@@ -158,12 +159,12 @@ export class ClusterModel {
       if (entry.condition !== 'stale') this.#narrateSilence(entry, isRecent ? server.stateAt : now);
       return;
     }
-    const offset = this.#clocks.measure(id, report.time_ms, now);
+    const offset = this.#clocks.measure(id, report.time_ms, askedAt, now);
     // A new process narrates its start itself.
     const wasSilent = this.#narrated.delete(id) && run === report.position.run;
     if (wasSilent) this.#note(id, `n${id} answers again.`, now);
     for (const event of server.takeNew('event', report.events)) {
-      this.timeline.add(event, event.time_ms + offset, id);
+      this.timeline.add(event, event.time_ms + offset, id, report.state.voters.length);
     }
     for (const message of server.takeNew('message', report.messages)) {
       const sentAt = now - (report.time_ms - message.time_ms);

@@ -1,5 +1,8 @@
-// Merges the events of all servers. A line never changes its place relative to another.
+// Merges the events of all servers. A line moves only if its cause is reported after it.
 
+import { causalityOf, inCausalOrder } from './causes.js';
+
+/** @typedef {import('./causes.js').CausalEvent} CausalEvent */
 /** @typedef {import('../../shared/types.js').Narration} Narration */
 /** @typedef {import('../../shared/types.js').TimelineEvent} TimelineEvent */
 
@@ -10,14 +13,14 @@ const ROUTINE_MAX = 150;
 export class Timeline {
   /** Rises with each change. */
   version = 0;
-  /** @type {(TimelineEvent & {at: number, isRoutine: boolean})[]} */
+  /** By time. @type {(Narration & CausalEvent & {key: string, isRoutine: boolean})[]} */
   #events = [];
   /** The last event of each source. @type {Map<number | undefined, {at: number, text: string}>} */
   #last = new Map();
 
   /** @returns {(TimelineEvent & {at: number})[]} Oldest first. */
   get events() {
-    return [...this.#events];
+    return inCausalOrder(this.#events).map((event) => ({ ...event, time: formatTime(event.at) }));
   }
 
   /**
@@ -25,16 +28,18 @@ export class Timeline {
    * @param {number} time By the page's clock.
    * @param {number} [source] The server that reported it. Its events keep their order even if its
    *   clock steps back.
+   * @param {number} [voterCount] The voters that the source knows.
    * @returns {void}
    */
-  add({ server, topic, text, tag, section }, time, source) {
+  add({ server, topic, text, tag, section }, time, source, voterCount = 1) {
     const last = this.#last.get(source);
     const at = Math.max(time, last?.at ?? time);
     if (source !== undefined) this.#last.set(source, { at, text });
     const isRoutine = topic === 'commit' || text === last?.text;
     this.version += 1;
     const key = `event-${this.version}`;
-    const event = { server, topic, text, tag, section, key, at, isRoutine, time: formatTime(at) };
+    const causality = causalityOf(text, voterCount);
+    const event = { server, topic, text, tag, section, key, at, isRoutine, source, ...causality };
     this.#events.splice(this.#events.findLastIndex((it) => it.at <= at) + 1, 0, event);
     const routine = this.#events.filter((it) => it.isRoutine);
     if (routine.length > ROUTINE_MAX) this.#events.splice(this.#events.indexOf(routine[0]), 1);
