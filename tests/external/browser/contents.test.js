@@ -110,6 +110,23 @@ test('a filter finds keys among thousands, and bytes look the same everywhere', 
   await page.getByRole('cell', { name: `a${'😀'.repeat(15)}…(161 bytes)` }).nth(2).waitFor();
 });
 
+test('the filter takes a key as the card prints it', async () => {
+  await write('MSET "bin\\xff" 1 "bin \\\\\\n" 2');
+  for (const [text, key, value] of [
+    ['bin\\xff', '"bin\\xff"', '1'],
+    ['"bin \\\\\\n"', '"bin \\\\\\n"', '2'],
+    ['"bin\\xff"', '"bin\\xff"', '1'],
+    ['"bin \\x5', '"bin \\\\\\n"', '2'],
+  ]) {
+    await filter(text);
+    await hasRow(key, value, value, value);
+  }
+});
+
+test('the card says which database it shows', async () => {
+  assert.match(await page.innerText('.board-keys'), /Database 0/);
+});
+
 test('copies are compared in full, and similar keys can be told apart beside a panel', async () => {
   const [long, key] = ['x'.repeat(70), (name) => `session:${'0'.repeat(60)}:${name}`];
   const change = (last) => write([

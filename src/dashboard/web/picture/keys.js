@@ -7,6 +7,8 @@ import { formatCount } from '../shared/format.js';
 
 /** `REPORT_PREFIX_BYTES_MAX` in `store.rs`. */
 const PREFIX_BYTES_MAX = 128;
+/** @type {Record<string, string | undefined>} */
+const ESCAPES = { n: '\n', r: '\r', t: '\t' };
 
 /**
  * @param {(prefix: string) => void} [onFilter] Without it, the card has no filter.
@@ -29,7 +31,7 @@ export function createKeys(onFilter) {
   let drawn = [];
   let [drawnRows, prefix] = ['', ''];
   filter.addEventListener('input', () => {
-    const bytes = new TextEncoder().encode(filter.value).slice(0, PREFIX_BYTES_MAX);
+    const bytes = bytesOf(filter.value).slice(0, PREFIX_BYTES_MAX);
     prefix = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
     onFilter?.(prefix);
   });
@@ -52,10 +54,32 @@ export function createKeys(onFilter) {
     if (signature !== drawnRows) body.replaceChildren(...rows.map((it) => drawRow(it, servers)));
     drawnRows = signature;
     setText(remark, rows.some((row) => row.differs) ? 'The copies differ' : '');
-    setText(note, describeLimits(servers.flatMap(({ store }) => store ?? []), rows.length));
+    const sentences = [
+      onFilter && 'Database 0.',
+      describeLimits(servers.flatMap(({ store }) => store ?? []), rows.length),
+      body.querySelector('[data-behind]') && 'Underlined: a copy that differs.',
+    ];
+    setText(note, sentences.filter(Boolean).join(' '));
   }
 
   return { element, render };
+}
+
+/**
+ * Reads the start of a key as the card prints it: with escapes, and with or without quotes.
+ * @param {string} text It may end within an escape, which the user is still typing.
+ * @returns {number[]}
+ */
+function bytesOf(text) {
+  const encode = (/** @type {string} */ part) => [...new TextEncoder().encode(part)];
+  const parts = text.match(/\\x\p{AHex}{2}|\\(?:x\p{AHex}?)?$|\\[nrt\\"']|./gsu) ?? [];
+  const isQuoted = parts[0] === '"';
+  const end = isQuoted && parts.at(-1) === '"' ? -1 : parts.length;
+  return parts.slice(isQuoted ? 1 : 0, end).flatMap((part) => {
+    if (part[0] !== '\\') return encode(part);
+    if (part[1] === 'x') return part.length === 4 ? [parseInt(part.slice(2), 16)] : [];
+    return encode(ESCAPES[part[1]] ?? part.slice(1));
+  });
 }
 
 /**
