@@ -158,6 +158,15 @@ test('no labels overlap in any step of any lesson', async () => {
   }
 });
 
+test('the mark of a copy that differs is explained, and is no part of the value', async () => {
+  await open('basics');
+  await seek(played.get('basics')[2].step);
+  const mark = await page.$eval('[data-behind]', (cell) =>
+    [getComputedStyle(cell, '::before').content, getComputedStyle(cell).textDecorationLine]);
+  assert.deepEqual(mark, ['none', 'underline']);
+  assert.match(await page.innerText('.lessons .keys-note'), /^Underlined: /);
+});
+
 test('the first lesson links to the paper, and explains linearizability', async () => {
   await open('basics');
   const link = page.getByRole('link', { name: 'Raft paper' });
@@ -188,6 +197,42 @@ test('a phone shows each caption together with the cluster, the logs and the key
   await open('log-repair');
   await seek(0);
   assert.equal(await page.locator('[data-log="5"] .log-cell[data-stage]').count(), 12);
+});
+
+test('a small phone shows all seven logs of Figure 7', async () => {
+  await page.setViewportSize({ width: 360, height: 640 });
+  await open('log-repair');
+  await seek(played.get('log-repair')[5].step);
+  assert.deepEqual(await outOfView(['.commentary', '[data-log="6"]', '[data-log="7"]']), []);
+});
+
+test('a projector shows whole answers, entries and notes', async () => {
+  await page.setViewportSize({ width: 1024, height: 768 });
+  for (const [name, stops] of played) {
+    await open(name);
+    for (const { step } of stops.filter((stop) => stop.caption.includes('Question: '))) {
+      await seek(step);
+      await page.getByText('Show the answer').click();
+      const excess = await page.$eval('.caption', (it) => it.scrollHeight - it.clientHeight);
+      assert.equal(excess, 0, `${name}, step ${step}`);
+    }
+  }
+  for (const [name, caption] of [['snapshot', 5], ['basics', 20], ['membership', 6]]) {
+    await open(name);
+    await seek(played.get(name)[caption - 1].step);
+    const cut = await page.locator('.player .log-rows').evaluate((rows) => {
+      const pen = document.createElement('canvas').getContext('2d');
+      const cells = [...rows.querySelectorAll('[data-text]')].filter((cell) => {
+        const { font, width } = getComputedStyle(cell, '::after');
+        pen.font = font;
+        return pen.measureText(cell.dataset.text).width > parseFloat(width) + 0.1;
+      });
+      const notes = [...rows.querySelectorAll('.log-note')].filter((note) =>
+        note.getBoundingClientRect().right > rows.getBoundingClientRect().right + 1);
+      return [...cells, ...notes].map((it) => it.dataset.text ?? it.textContent);
+    });
+    assert.deepEqual(cut, [], name);
+  }
 });
 
 test('an unknown lesson shows the list, and nothing has logged an error', async () => {

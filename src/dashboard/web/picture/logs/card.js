@@ -167,7 +167,11 @@ function measure(servers, width_rem, isTight, isReplay) {
   const squeezed = characters > 0 ? SQUEEZED.commands : SQUEEZED.terms;
   const fitting = Math.floor(available / Math.max(squeezed.cell_rem, text_rem));
   const columnsMin = isReplay && !isShort ? Math.min(squeezed.columns, fitting) : 0;
-  const columns = Math.max(3, columnsMin, Math.floor(available / cellMin));
+  const columnsMax = Math.max(3, columnsMin, Math.floor(available / cellMin));
+  // In a replay, empty columns give their space to the texts of the entries.
+  const used = Math.max(3, ...states.map((state) => state.last_index + 1));
+  const needed = Math.max(used, Math.floor(available / wanted));
+  const columns = isReplay && characters > 0 ? Math.min(columnsMax, needed) : columnsMax;
   return { columns, name, gutter, numbers, cell: available / columns };
 }
 

@@ -242,7 +242,7 @@ function drawNote(note, state, follower, window, conflict, cell_rem) {
  * @returns {string}
  */
 export function shortText({ kind, text }) {
-  if (kind === 'membership') return 'members';
+  if (kind === 'membership') return 'config';
   if (kind === 'set-up') return kind;
   if (kind === 'time') return text === 'clock' ? text : 'time';
   if (text.startsWith('(a command of')) return 'large';
