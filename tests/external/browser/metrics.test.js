@@ -31,6 +31,16 @@ test('writes are charted at the server that the client uses', async () => {
   assert.deepEqual(errors, []);
 });
 
+test('the request latency says where it is measured, and no note is cut', async () => {
+  assert.match(await page.innerText('[data-chart="request"] header'), /inside the server/);
+  for (const [width, height] of [[1280, 800], [1152, 720], [390, 720], [1366, 768]]) {
+    await page.setViewportSize({ width, height });
+    const cut = await page.$$eval('.chart > header > *', (all) =>
+      all.filter((it) => it.scrollWidth > it.clientWidth).map((it) => it.textContent));
+    assert.deepEqual(cut, [], `at ${width} px`);
+  }
+});
+
 /** The samples of one server since `sinceMs`, as the page gets them. */
 async function samples(id, sinceMs) {
   const url = `${cluster.url(id)}api/cluster?history=1&local=1`;

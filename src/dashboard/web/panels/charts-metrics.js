@@ -46,7 +46,7 @@ const LAG_NOTE = 'entries that the slowest peer surely lacks';
 export const METRICS = [
   { ...count('writes_per_s', 'Writes', WRITES_NOTE), hasTotal: true },
   { ...count('reads_per_s', 'Reads', RATE_NOTE), hasTotal: true },
-  latency('request', 'Request latency', 'No reads or writes'),
+  { ...latency('request', 'Request latency', 'No reads or writes'), note: 'inside the server' },
   latency('commit', 'Commit latency', 'No commits'),
   latency('fsync', 'Fsync latency', 'No writes to a disk'),
   { ...count('replication_lag', 'Replication lag', LAG_NOTE), empty: 'No leader' },

@@ -122,7 +122,10 @@ function lowestLimit(metric, series) {
  * @returns {string}
  */
 function noteText(metric, view, limit) {
-  if (isLatency(metric)) return view.percentile === 'p50' ? 'median' : '99th percentile';
+  if (isLatency(metric)) {
+    const percentile = view.percentile === 'p50' ? 'median' : '99th percentile';
+    return metric.note ? `${percentile}, ${metric.note}` : percentile;
+  }
   return limit < Infinity ? `limit ${metric.unit.format(limit)}` : metric.note;
 }
 
