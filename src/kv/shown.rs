@@ -10,6 +10,11 @@ use unicode_properties::{GeneralCategoryGroup, UnicodeGeneralCategory};
 /// Unicode counts them as printable: the Hangul fillers, and the empty Braille pattern.
 const BLANK_LETTERS: [char; 5] = ['\u{115f}', '\u{1160}', '\u{3164}', '\u{ffa0}', '\u{2800}'];
 
+/// The zero-width non-joiner and joiner.
+const JOINERS: [char; 2] = ['\u{200c}', '\u{200d}'];
+const EMOJI_SELECTOR: char = '\u{fe0f}';
+const KEYCAP: char = '\u{20e3}';
+
 /// Displays bytes as one argument of a command.
 pub(crate) struct Shown<'a> {
     start: &'a [u8],
@@ -75,19 +80,35 @@ pub(crate) fn is_visible(text: &str) -> bool {
 /// Each character, and whether it is visible. Many scripts need combining marks, but one after an
 /// ASCII letter is escaped: `u` with U+0308 looks exactly like `ü`, and is another key.
 fn characters(text: &str) -> impl Iterator<Item = (char, bool)> {
-    text.chars().scan(false, |may_combine, character| {
+    // The state is the previous character, if it is visible.
+    text.char_indices().scan(None::<char>, move |previous, (at, character)| {
+        let next = text[at + character.len_utf8()..].chars().next();
         let is_visible = match character {
             _ if character.is_ascii() => !character.is_ascii_control(),
             _ if BLANK_LETTERS.contains(&character) => false,
+            _ if JOINERS.contains(&character) => {
+                previous.is_some_and(can_join) && next.is_some_and(can_join)
+            }
+            EMOJI_SELECTOR if matches!(*previous, Some('0'..='9' | '#' | '*')) => {
+                next == Some(KEYCAP)
+            }
             _ => match character.general_category_group() {
-                GeneralCategoryGroup::Mark => *may_combine,
+                GeneralCategoryGroup::Mark => previous.is_some_and(|it| !it.is_ascii()),
                 GeneralCategoryGroup::Separator | GeneralCategoryGroup::Other => false,
                 _ => true,
             },
         };
-        *may_combine = is_visible && !character.is_ascii();
+        *previous = is_visible.then_some(character);
         Some((character, is_visible))
     })
+}
+
+/// Whether a joiner can change the shape of `character`: an emoji, or a part of a script from
+/// Arabic to Sinhala. Anywhere else, a joiner would hide a difference between two keys.
+fn can_join(character: char) -> bool {
+    let is_symbol = matches!(character.general_category_group(), GeneralCategoryGroup::Symbol);
+    matches!(character, '\u{600}'..='\u{dff}' | EMOJI_SELECTOR)
+        || is_symbol && character > '\u{2000}'
 }
 
 #[cfg(test)]
@@ -113,6 +134,17 @@ mod tests {
             '\u{3164}',
         ] {
             assert!(shown(format!("u{hidden}").as_bytes()).is_ascii(), "{hidden:?}");
+        }
+    }
+
+    #[test]
+    fn a_joiner_or_selector_is_escaped_only_where_it_changes_nothing() {
+        for text in ["👩\u{200d}💻", "1\u{fe0f}\u{20e3}", "می\u{200c}خواهم", "❤\u{fe0f}\u{200d}🔥"]
+        {
+            assert_eq!(Shown::new(text.as_bytes(), 64).to_string(), text);
+        }
+        for text in ["a\u{200d}b", "東\u{200d}京", "👩\u{200d}", "\u{200c}م", "1\u{fe0f}"] {
+            assert!(!is_visible(text), "{text:?}");
         }
     }
 
