@@ -47,9 +47,17 @@ impl ReplayArguments {
     ) -> Result<(), Failure> {
         let Some(path) = &self.html else { return Ok(()) };
         let seed = failed_seed.unwrap_or(first_seed);
-        let page = with_progress(&format!("recording seed {seed}"), || {
-            record(seed, self.html_from).to_html()
-        });
+        let activity = format!("recording seed {seed}");
+        let recording = with_progress(&activity, || record(seed, self.html_from));
+        if let Some(from_step) = self.html_from
+            && let Some(steps) = recording.run_steps
+            && from_step > steps
+        {
+            return Err(Failure::usage(format!(
+                "--html-from {from_step} is too late: seed {seed} ends at step {steps}"
+            )));
+        }
+        let page = recording.to_html();
         fs::write(path, page).map_err(|error| cannot_write(path, &error))?;
         let which = if failed_seed.is_some() { "" } else { " (no seed failed)" };
         output::confirm(&format!("wrote the replay of seed {seed}{which} to {}", path.display()));

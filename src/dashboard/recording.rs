@@ -37,6 +37,9 @@ pub struct Recording {
     pub faults: Vec<String>,
     /// Which part of the run is missing, and how to see it.
     pub omitted: Option<String>,
+    /// The steps of the whole run, if the simulator has made it.
+    #[serde(skip)]
+    pub run_steps: Option<u64>,
 }
 
 /// A violated property, and the rule that protects it.
@@ -93,6 +96,8 @@ pub struct MessageId(usize);
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 struct Step {
     time_us: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    run_step: Option<u64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     servers: Vec<ServerChange>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -206,6 +211,11 @@ impl Recorder {
     pub fn caption(&mut self, text: String) {
         self.step.caption = Some(text);
         self.is_visible = true;
+    }
+
+    /// Gives this step the simulator's number, which also counts the steps that are not kept.
+    pub fn number_step(&mut self, run_step: u64) {
+        self.step.run_step = Some(run_step);
     }
 
     /// A message leaves in this step.

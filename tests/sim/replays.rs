@@ -65,6 +65,8 @@ fn a_recording_that_starts_late_says_what_is_missing() {
         let recording = record(&options, 7, Some(from_step)).recording;
         assert!(recording.violation.is_some());
         assert!(json!(recording)["steps"][0]["time_us"].as_u64() > Some(0));
+        let number = json!(recording)["steps"][0]["run_step"].as_u64().expect("a number");
+        assert!((first..=last).contains(&number), "the first step has the number {number}");
         let omitted = recording.omitted.unwrap_or_default();
         assert!(omitted.contains(&shown), "{omitted}");
     }

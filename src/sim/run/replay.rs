@@ -91,6 +91,7 @@ fn record_scenario(options: &Options, scenario: Scenario, from_step: Option<u64>
              To see another part, add --html-from STEP to --html FILE."
         )
     });
+    recording.run_steps = Some(steps);
     recording.has_clock = true;
     recording.violation = violation;
     if result.is_err() {

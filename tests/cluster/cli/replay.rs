@@ -40,6 +40,16 @@ fn a_failure_keeps_its_report_and_exit_code_and_is_in_the_page() {
 }
 
 #[test]
+fn a_first_step_after_the_end_of_the_run_is_an_error() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let page = directory.path().join("page.html");
+    let (code, _, stderr) = simulate("--seed 7 --html-from 999999", &page);
+    assert_eq!(code, Some(2), "{stderr}");
+    assert!(stderr.contains("seed 7 ends at step "), "{stderr}");
+    assert!(!page.exists());
+}
+
+#[test]
 fn a_page_that_cannot_be_written_is_an_error_before_the_run() {
     let directory = tempfile::tempdir().expect("a directory");
     for page in [directory.path(), &directory.path().join("missing/page.html")] {

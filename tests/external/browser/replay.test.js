@@ -162,3 +162,14 @@ test('the pages have requested nothing, and logged no error', () => {
   assert.deepEqual(files, ['replay.html', 'offending.html', 'markup.html']);
   assert.deepEqual(browser.errors, []);
 });
+
+test("the counter uses the simulator's numbers, as --html-from does", async () => {
+  const steps = recording.steps.map((step, at) => ({ ...step, run_step: 5000 + 2 * at }));
+  const json = JSON.stringify({ ...recording, steps }).replaceAll('<', '\\u003c');
+  const file = path.join(directory, 'numbered.html');
+  await fs.writeFile(file, source.replace(EMBEDDED, (_, start, old, end) => start + json + end));
+  await page.goto(`${pathToFileURL(file).href}#step=1`);
+  await restsAt(1);
+  const expected = RegExp(`^Step 5002 of ${steps.at(-1).run_step} `);
+  assert.match(await page.innerText('.player-counter'), expected);
+});

@@ -109,9 +109,12 @@ export function createControls(recording, outline, actions) {
   const onward = [iconButton('forward', 'Step forward'), iconButton('last', 'Last step')];
   const slider = html('input', { type: 'range', min: 0, max: last, 'aria-label': 'Step' });
   slider.addEventListener('input', () => actions.seek(slider.valueAsNumber));
+  const numberOf = (/** @type {number} */ step) => recording.steps[step].run_step ?? step;
   /** @type {(step: number) => string} */
-  const describe = (step) =>
-    `Step ${step} of ${last}${recording.has_clock ? ` · ${formatTime(recording, step)}` : ''}`;
+  const describe = (step) => {
+    const count = `Step ${numberOf(step)} of ${numberOf(last)}`;
+    return recording.has_clock ? `${count} · ${formatTime(recording, step)}` : count;
+  };
   const counter = html('span', { class: 'player-counter' });
   // With a fixed width, the counter does not resize the scrubber while that is dragged.
   counter.style.setProperty('--characters', String(describe(last).length));

@@ -20,6 +20,8 @@
 /**
  * @typedef {object} Step
  * @property {number} time_us
+ * @property {number} [run_step] The simulator's number for it. Steps that change nothing in the
+ *   picture are not recorded, so this differs from the position in `steps`.
  * @property {ServerChange[]} [servers] The servers that changed.
  * @property {LinkView[]} [links] The whole list, if it changed.
  * @property {Narration[]} [events]

@@ -61,6 +61,7 @@ impl World {
         // All servers start at time 0, which makes one step.
         if self.is_recording && self.now > 0 {
             capture(|it| it.recorder.end_step(std::mem::replace(&mut it.now, self.now)));
+            capture(|it| it.recorder.number_step(self.stats.steps));
         }
     }
 
