@@ -147,3 +147,18 @@ test('a secure cluster shows nothing before a login, and only while it is valid'
     assert.doesNotMatch(await page.content(), /salary|boss/);
   });
 });
+
+test('under --secure, the page keeps its login when it switches to another server', async (t) => {
+  const cluster = await startCluster({ secure: true });
+  t.after(() => cluster.stop());
+  const home = await cluster.leader();
+  const { page, close } = await openPage(cluster.url(home));
+  t.after(close);
+  await page.emulateMedia({ reducedMotion: 'reduce' });
+  await page.getByLabel('Password').fill(cluster.password);
+  await page.keyboard.press('Enter');
+  await agreedLeader(cluster, page, 3);
+  cluster.kill(home);
+  await agreedLeader(cluster, page, 2);
+  await page.getByText(`since n${home} is not available`).waitFor();
+});
