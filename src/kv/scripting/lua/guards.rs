@@ -95,12 +95,19 @@ pub(super) fn install_for_scope<T: IntoLuaMulti + 'static>(
     environment.raw_set(guard.variable(), function)
 }
 
-/// Adds the guard `Save` when a library first needs it. The memory of a new interpreter can decide
-/// the outcome of a script, so the interpreter of an older entry must not have this guard.
+/// Adds `MustSave` and `Save` when a library needs them. The memory of a new interpreter can decide
+/// the outcome of a script, so the interpreter of an older entry must not have these guards.
 pub(super) fn install_save(lua: &Lua, environment: &Table) -> Result<()> {
     if !environment.raw_get::<Value>(Guard::Save.variable())?.is_nil() {
         return Ok(());
     }
+    let must_save = lua.create_function(|lua, scope: usize| {
+        // The test of its result takes an instruction. With that it must cost no more than
+        // `Upvalue`, or a stored library could exceed the limit on loading it.
+        meter::charge(lua, GUARD_STEPS - 1)?;
+        meter::note_assignment(lua, scope)
+    })?;
+    environment.raw_set(Guard::MustSave.variable(), must_save)?;
     let save = lua.create_function(|lua, (setter, old): (Function, Value)| {
         meter::save_variable(lua, setter, &old)
     })?;

@@ -27,6 +27,8 @@ pub(in crate::kv::scripting::lua) enum Guard {
     Lookup,
     /// `(left, right)`, like `Concat`.
     Modulo,
+    /// `(scope)`, in place of `Upvalue`. Returns whether `Save` must be called.
+    MustSave,
     /// `(left, right)` returns true and both as numbers, or false to let the instruction run.
     Operands,
     /// `(left, right)`, like `Concat`.
@@ -37,7 +39,7 @@ pub(in crate::kv::scripting::lua) enum Guard {
     Save,
     /// `(scope)`, at the start of a library's function whose variables a closure assigns to.
     Scope,
-    /// `(scope)`, before such an assignment. Returns whether `Save` must be called.
+    /// `(scope)`, before such an assignment.
     Upvalue,
     /// `(values…)`, before `...` is copied.
     Varargs,
@@ -59,6 +61,7 @@ impl Guard {
             Guard::List => "(list)",
             Guard::Lookup => "(lookup)",
             Guard::Modulo => "(modulo)",
+            Guard::MustSave => "(must save)",
             Guard::Operands => "(operands)",
             Guard::Power => "(power)",
             Guard::ReadOnly => "(read-only)",

@@ -193,7 +193,7 @@ impl<'a> Emitter<'a, '_> {
             self.function.functions.len() as u32 - 1
         });
         let base = self.scratch;
-        self.call_at(base, Guard::Upvalue, &[Number(scope)], 1);
+        self.call_at(base, Guard::MustSave, &[Number(scope)], 1);
         self.skip_unless(base, 5);
         self.load_global(base, Guard::Save.variable());
         self.emit(Instruction::abx(op::CLOSURE, base + 1, setter));

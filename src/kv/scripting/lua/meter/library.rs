@@ -27,6 +27,9 @@ const LARGE_TABLE_STEPS: u64 = 50;
 const UNDO_STEPS: u64 = 40;
 const SETTER_BYTES: usize = 64;
 
+/// A call that changes more than this rebuilds much of its library, which loading does faster.
+const SAVED_CHANGES_MAX: u64 = 256;
+
 /// What the running code is.
 #[derive(Default)]
 pub(in crate::kv::scripting::lua) enum Phase {
@@ -154,8 +157,8 @@ impl Meter {
     /// Once undoing the changes would cost more than loading the library, it is loaded instead.
     fn prepare_undo(&mut self, is_affected: impl FnOnce(&LibraryState) -> bool) -> Result<bool> {
         let Some(library) = self.library().filter(|it| is_affected(it)) else { return Ok(false) };
-        let spent_steps = self.saved_changes.len() as u64 * UNDO_STEPS;
-        if library.reset == Reset::Undo && spent_steps < library.steps {
+        let changes_max = (library.steps / UNDO_STEPS).min(SAVED_CHANGES_MAX);
+        if library.reset == Reset::Undo && (self.saved_changes.len() as u64) < changes_max {
             self.spend(UNDO_STEPS)?;
             return Ok(true);
         }

@@ -111,6 +111,25 @@ fn only_a_change_that_is_not_undone_pays_for_loading_the_library() {
     }
 }
 
+#[test]
+fn undoing_adds_little_to_a_call_that_rewrites_a_large_table() {
+    let top_level = "local t = {} for i = 1, 10000 do t[i] = 0 end";
+    let [reloading, undoing] = [Reset::Reload, Reset::Undo].map(|reset| {
+        let library = load(top_level, "for i = 1, #t do t[i] = i end", reset).expect("it loads");
+        call(&library, reset).1
+    });
+    assert!(undoing < reloading + reloading / 10, "{undoing} steps against {reloading}");
+}
+
+#[test]
+fn a_library_that_has_barely_loaded_still_loads_when_its_changes_are_undone() {
+    let top_level = "local n = 0 local function g() n = n + 1 end for i = 1, 185000 do g() end";
+    for reset in [Reset::Reload, Reset::Undo] {
+        let library = load(top_level, "return n", reset).expect("it is within the limit");
+        assert_eq!(call(&library, reset).0, "185000");
+    }
+}
+
 /// The cache still has the library of the old version when the cluster version is raised.
 #[test]
 fn a_call_pays_the_same_whichever_version_has_loaded_its_library() {
