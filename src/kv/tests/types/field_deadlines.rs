@@ -65,7 +65,7 @@ impl Client {
 
     /// Whether a linearizable read must wait for an entry.
     fn must_wait(&mut self, line: &str, now_ms: u64, correction_index: u64) -> bool {
-        let statement = self.statement(line);
+        let statement = super::full_store::parsed(line);
         let clock = ReadClock { now_ms, correction_index };
         matches!(self.server.machine.read(statement, clock, usize::MAX), ReadResult::TooOld(_))
     }
