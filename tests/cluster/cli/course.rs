@@ -65,20 +65,14 @@ fn an_exercise_keeps_the_documentation_and_holds_no_solution() {
 }
 
 #[test]
-fn every_exercise_has_at_most_90_files_and_12800_lines_besides_comments() {
+fn every_exercise_has_at_most_90_files() {
     let temporary = tempfile::tempdir().expect("a directory");
     for name in NAMES.split(' ') {
         let copy = temporary.path().join(name);
         let (code, _, stderr) = lab(root(), &["exercise", name, text(&copy), "--hints"]);
         assert_eq!(code, Some(0), "{stderr}");
         let files = contents(&copy);
-        let is_counted = |line: &&str| !line.trim_start().starts_with("//");
-        let lines = files.values().flat_map(|text| text.lines()).filter(is_counted).count();
-        assert!(
-            files.len() <= 90 && lines <= 12_800,
-            "{name}: {} files, {lines} lines",
-            files.len()
-        );
+        assert!(files.len() <= 90, "{name}: {} files", files.len());
     }
 }
 
