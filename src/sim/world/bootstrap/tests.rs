@@ -56,15 +56,23 @@ fn damaged_servers_rejoin_only_if_the_others_are_a_majority() {
     }
 }
 
-/// The only voter commits a new user in the first run and several writes in the second. It first
-/// applies those entries while it restarts.
+/// A voter may commit entries that no server applies until it restarts. Few seeds reach that case,
+/// and a change to simulated code may move it, so a failure names the next seed that does.
 #[test]
 #[cfg_attr(not(full_tests), ignore = "heavy: set RAFT_TEST_FULL=1")]
 fn the_checkers_see_entries_that_only_a_restart_applies() {
-    for seed in [bootstrap_seed(393), 1850] {
-        let mut world = World::of(Scenario::draw(seed, None, Kinds::ALL), Trace::off());
+    let reaches_case = |seed: &u64| {
+        let mut world = World::of(Scenario::draw(*seed, None, Kinds::ALL), Trace::off());
         let options = Options { steps: 10_000, ..Options::default() };
         assert_eq!(run_to_end(&mut world, &options), Ok(()), "seed {seed}");
-        assert!(world.first_replayed > 0, "seed {seed} no longer reaches the case");
+        world.first_replayed > 0
+    };
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/replay_seeds.txt");
+    let text = std::fs::read_to_string(file).expect("read the seeds");
+    let seeds: Vec<u64> = text.lines().map(|line| line.parse().expect("a seed")).collect();
+    assert!(!seeds.is_empty());
+    for seed in seeds {
+        let found = (seed..seed + 2000).find(reaches_case);
+        assert_eq!(found, Some(seed), "replace the seed on the right in {file}");
     }
 }
