@@ -48,7 +48,7 @@ impl<'a> UsedFields<'a> {
         }
     }
 
-    /// Whether one of the fields has a deadline that `clock` has not reached, and that `is_affected`.
+    /// Whether a field has a deadline that `clock` has not reached, and that `is_affected`.
     fn has_deadline(
         self,
         hash: &ExpiringHash,

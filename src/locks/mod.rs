@@ -1,4 +1,4 @@
-//! The locks of `parking_lot`, which in the builds of the tests also check their [order](order).
+//! The locks of `parking_lot`, which in the builds of the tests also check their [`order`].
 //!
 //! Each type has the methods that the server uses, with the meaning that `parking_lot` gives them.
 

@@ -178,7 +178,8 @@ fn server(raft: &Raft, marked: Option<EntryId>) -> String {
     let log = raft.log().slice(status.first_index, usize::MAX);
     let snapshot = status.snapshot.last;
     let terms = log.chunk_by(|a, b| a.id.term == b.id.term).map(|run| {
-        object! { term: run[0].id.term.0, first: run[0].id.index, last: run[run.len() - 1].id.index }
+        let last = &run[run.len() - 1];
+        object! { term: run[0].id.term.0, first: run[0].id.index, last: last.id.index }
     });
     let entries = log.iter().map(|entry| {
         let (kind, text) = match &entry.payload {

@@ -1,13 +1,13 @@
-//! Notices when a call changes what its function library has built while it loaded, and undoes that.
+//! Notices and undoes the changes of a call to what its function library has built while it loaded.
 //!
 //! A loaded library serves many calls, and each must find it as it was. Loading can leave state in
 //! only two places: tables, and the local variables that closures have captured. Every write to
 //! either passes through here.
 //!
-//! The old value of a variable or of an existing entry of a table is kept, and is put back after the
-//! call. A new entry cannot be taken back: it changes the table's layout, which decides the order of
-//! `next`. Such a change pays for loading the library again. Below cluster version 10, every change
-//! does.
+//! The old value of a variable or of an existing entry of a table is kept, and is put back after
+//! the call. A new entry cannot be taken back: it changes the table's layout, which decides the
+//! order of `next`. Such a change pays for loading the library again. Below cluster version 10,
+//! every change does.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
