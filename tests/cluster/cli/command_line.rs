@@ -74,6 +74,7 @@ fn the_manual_names_only_options_that_exist() {
         "release",
         "resume",
         "rm",
+        "rounds",
         "services",
         "shell",
         "singledb",
