@@ -160,6 +160,8 @@ test('legends and filters are readable on a projector', async () => {
 test('Back closes the diagram of EXPLAIN', async () => {
   await open('basics', 1);
   await link('Cluster').click();
+  // The page has shown only lessons, so the console knows no server before the first report.
+  await page.waitForSelector('.view-cluster [data-role="leader"]');
   await page.locator('.console textarea').fill('EXPLAIN SET a 1');
   await page.keyboard.press('Enter');
   await page.waitForSelector('dialog[open]');
