@@ -142,56 +142,6 @@ class Quick(Exercise):
         self.check_mistake("solution", "figure-8")
         self.check_mistake("solution", "vote-before-fsync")
 
-    def test_the_length_of_a_term_follows_the_batch(self):
-        self.check_mistake("solution", "figure-8", constants(16, backs_up_by_term=False))
-        self.check_mistake("solution", "commit-beyond-the-batch", constants(64, True))
-        self.check_mistake("pre-vote", "figure-8", constants(32, False))
-        self.check_mistake("pre-vote", "commit-beyond-the-batch", constants(32, True))
-
-    def test_a_long_term_fails_no_correct_program_with_large_batches(self):
-        for seed in ("22", "34"):
-            edits = [*constants(100, False), NO_SNAPSHOTS]
-            self.scores(0, edits, "--stage", "replication", "--seed", seed)
-
-    def test_faults_follow_a_recovery(self):
-        self.check_mistake("solution", "idle-without-a-log")
-
-    def test_scenarios_reach_a_reelection_and_a_contested_election(self):
-        self.check_mistake("pre-vote", "count-old-acks")
-        self.check_mistake("solution", "heartbeat-clears-vote")
-
-    def test_scenarios_reach_a_snapshot_of_a_prefix_and_one_between_two_votes(self):
-        self.check_mistake("solution", "install-drops-suffix")
-        self.check_mistake("pipelined", "install-drops-suffix")
-        self.check_mistake("solution", "snapshot-without-vote")
-
-    def test_deviations_reach_a_slow_install_and_a_late_first_append(self):
-        failure = self.check_mistake("solution", "slow-install-drops-later-entries")
-        self.assertRegex(failure["deviation"], "InstallSnapshot .* stays pending")
-        failure = self.check_mistake("solution", "append-the-first-entries-after-a-snapshot")
-        self.assertRegex(failure["deviation"], "AppendEntries .* arrives much later")
-
-    def test_a_scenario_repeats_the_first_entries_after_a_whole_log_is_compacted(self):
-        self.check_mistake("figure-2", "first-entries-follow-the-snapshot")
-
-    def test_a_log_ends_one_entry_before_the_snapshot(self):
-        _, edits = self.mistake("solution", "append-the-last-entry-of-the-snapshot")
-        failure = self.scores(1, edits, "--stage", "snapshots", "--seed", "6")["stages"][0][
-            "failure"
-        ]
-        self.assertIn("one entry before the snapshot", failure["scenario"])
-        self.assertNotIn("The program", failure["property"])
-
-    def test_thorough_takes_every_deviation_and_shows_its_progress(self):
-        self.write([])
-        options = ["grade", ".", *RUN, "--stage", "replication", "--seeds", "4"]
-        counts = r"4 seeds, (\d+) of (\d+) deviations"
-        part, possible = re.search(counts, self.lab(0, *options).stdout).groups()
-        thorough = self.lab(0, *options, "--thorough")
-        self.assertTrue(0 < int(part) < int(possible) / 2, (part, possible))
-        self.assertEqual(re.search(counts, thorough.stdout).groups(), (possible, possible))
-        self.assertIn(f"50 of {possible} deviations", thorough.stderr)
-
     def test_the_report_marks_the_wrong_vote(self):
         self.check_cause("no-election-restriction")
 
@@ -215,10 +165,6 @@ class Quick(Exercise):
         self.assertRegex(self.recording(report)["violation"]["detail"], deviation)
         again = self.lab(1, *options, "--seed", re.search(r"--seed (\d+)", report)[1])
         self.assertEqual(again.stdout, report)
-
-    def test_retries_and_snapshots_catch_a_second_execution(self):
-        self.check_mistake("solution", "detect-retries-on-arrival")
-        self.check_mistake("solution", "snapshot-without-sessions")
 
     def test_the_order_of_a_broadcast_and_a_wrong_state_change_no_score(self):
         scores = self.scores(0, [], "--all", "--seeds", "4")
@@ -309,6 +255,60 @@ class Soak(Exercise):
     def test_the_page_shows_a_snapshot_and_an_empty_log(self):
         state = self.check_cause("empty-log-has-no-term")["servers"][0]["state"]
         self.assertEqual((state["snapshot"]["index"], state["terms"]), (state["last_index"], []))
+
+    def test_the_length_of_a_term_follows_the_batch(self):
+        self.check_mistake("solution", "figure-8", constants(16, backs_up_by_term=False))
+        self.check_mistake("solution", "commit-beyond-the-batch", constants(64, True))
+        self.check_mistake("pre-vote", "figure-8", constants(32, False))
+        self.check_mistake("pre-vote", "commit-beyond-the-batch", constants(32, True))
+
+    def test_a_long_term_fails_no_correct_program_with_large_batches(self):
+        for seed in ("22", "34"):
+            edits = [*constants(100, False), NO_SNAPSHOTS]
+            self.scores(0, edits, "--stage", "replication", "--seed", seed)
+
+    def test_faults_follow_a_recovery(self):
+        self.check_mistake("solution", "idle-without-a-log")
+
+    def test_scenarios_reach_a_reelection_and_a_contested_election(self):
+        self.check_mistake("pre-vote", "count-old-acks")
+        self.check_mistake("solution", "heartbeat-clears-vote")
+
+    def test_scenarios_reach_a_snapshot_of_a_prefix_and_one_between_two_votes(self):
+        self.check_mistake("solution", "install-drops-suffix")
+        self.check_mistake("pipelined", "install-drops-suffix")
+        self.check_mistake("solution", "snapshot-without-vote")
+
+    def test_deviations_reach_a_slow_install_and_a_late_first_append(self):
+        failure = self.check_mistake("solution", "slow-install-drops-later-entries")
+        self.assertRegex(failure["deviation"], "InstallSnapshot .* stays pending")
+        failure = self.check_mistake("solution", "append-the-first-entries-after-a-snapshot")
+        self.assertRegex(failure["deviation"], "AppendEntries .* arrives much later")
+
+    def test_a_scenario_repeats_the_first_entries_after_a_whole_log_is_compacted(self):
+        self.check_mistake("figure-2", "first-entries-follow-the-snapshot")
+
+    def test_a_log_ends_one_entry_before_the_snapshot(self):
+        _, edits = self.mistake("solution", "append-the-last-entry-of-the-snapshot")
+        failure = self.scores(1, edits, "--stage", "snapshots", "--seed", "6")["stages"][0][
+            "failure"
+        ]
+        self.assertIn("one entry before the snapshot", failure["scenario"])
+        self.assertNotIn("The program", failure["property"])
+
+    def test_thorough_takes_every_deviation_and_shows_its_progress(self):
+        self.write([])
+        options = ["grade", ".", *RUN, "--stage", "replication", "--seeds", "4"]
+        counts = r"4 seeds, (\d+) of (\d+) deviations"
+        part, possible = re.search(counts, self.lab(0, *options).stdout).groups()
+        thorough = self.lab(0, *options, "--thorough")
+        self.assertTrue(0 < int(part) < int(possible) / 2, (part, possible))
+        self.assertEqual(re.search(counts, thorough.stdout).groups(), (possible, possible))
+        self.assertIn(f"50 of {possible} deviations", thorough.stderr)
+
+    def test_retries_and_snapshots_catch_a_second_execution(self):
+        self.check_mistake("solution", "detect-retries-on-arrival")
+        self.check_mistake("solution", "snapshot-without-sessions")
 
     def test_every_mistake_is_caught(self):
         for style, mistakes in STYLE_MISTAKES.items():
