@@ -28,9 +28,10 @@ fn expect_no_failure(options: &Options) {
     println!("{report}");
 }
 
+/// With `RAFT_TEST_FULL=1`, `most_requests_complete_despite_the_faults` runs more of these seeds.
 #[test]
 fn nothing_breaks_under_all_faults() {
-    let (seeds, steps) = if wide() { (3_000, 10_000) } else { (share_of(100), 6_000) };
+    let (seeds, steps) = if wide() { (3_000, 10_000) } else { (5, 6_000) };
     let seeds = env_number("SIM_SEEDS", seeds);
     let first_seed = env_number("SIM_FIRST", 0);
     expect_no_failure(&Options { seeds, first_seed, steps, threads: 2, ..Options::default() });
@@ -61,7 +62,8 @@ fn most_requests_complete_despite_the_faults() {
     // A few busy runs have most of the requests, so a small sample says little.
     let report = run(&Options { seeds: 240, steps: 6_000, threads: 2, ..Options::default() });
     let Stats { operations, done, refused, faults, crashes, .. } = report.stats;
-    assert!(report.failure.is_none() && faults > 2400 && crashes > 400, "\n{report}");
+    assert!(report.failure.is_none() && report.is_conclusive(), "\n{report}");
+    assert!(faults > 2400 && crashes > 400, "too few faults are injected:\n{report}");
     assert!(done * 100 > operations * 70, "too few requests are executed:\n{report}");
     let unknown = operations - done - refused;
     assert!(unknown * 100 < operations * 20, "too many outcomes are unknown:\n{report}");
