@@ -61,6 +61,8 @@ const SNAPSHOT_KEY_BYTES: u64 = 40;
 pub struct StoreStats {
     /// When the next key or field expires.
     pub next_deadline: Option<Timestamp>,
+    /// More keys or fields have expired than the entries so far could remove.
+    pub awaits_removal: bool,
     /// The number of live keys.
     pub keys: u64,
     /// The number of keys in memory, including expired ones that have not been removed yet.
@@ -75,7 +77,8 @@ impl StoreStats {
     /// The statistics of all databases of this state machine.
     pub fn of(machine: &StateMachine) -> StoreStats {
         let next_deadline = machine.next_deadline_ms().map(Timestamp);
-        let mut stats = StoreStats { next_deadline, ..StoreStats::default() };
+        let awaits_removal = next_deadline.is_some_and(|it| it.0 <= machine.clock_ms());
+        let mut stats = StoreStats { next_deadline, awaits_removal, ..StoreStats::default() };
         for (database, store) in machine.databases() {
             stats.database_bytes[database.position()] = store.memory_bytes();
             stats.keys += store.len() as u64;
@@ -123,10 +126,12 @@ mod tests {
         for index in 1..=1000 {
             machine.apply_encoded(index, 1, &set(index), &mut Vec::new());
         }
+        assert!(!StoreStats::of(&machine).awaits_removal);
         let full = StoreStats::of(&machine).memory_bytes();
         machine.apply_encoded(1001, 100, &set(1001), &mut Vec::new());
         let stats = StoreStats::of(&machine);
         assert_eq!(stats.keys, 1);
+        assert!(stats.awaits_removal);
         assert!(stats.held > 500 && stats.memory_bytes() > full / 2, "{stats:?}");
     }
 }

@@ -244,6 +244,7 @@ impl Server {
             assert!(index >= self.executed_index(), "the applier reports its results in order");
             self.observe_applied(index);
             self.store = store;
+            self.time.observe_executed(index, self.clock.monotonic_ms()); // ext::time
             self.lease_time.next_tick_ms = next_lease_tick_ms; // ext::lease_time
             if !lock_results.is_empty() {
                 self.announce_lock_results(index); // ext::lease_time

@@ -47,7 +47,7 @@ pub const TRANSACTION_WORK_MAX: usize = 10_000;
 pub const EXPIRED_PER_ENTRY_MAX: usize = 256;
 
 /// Maximum number of expired keys that an entry without a command removes. It is higher because no
-/// command is waiting, and because an idle cluster appends only a few such entries per second.
+/// command is waiting, and because the leader pauses between such entries.
 pub const EXPIRED_PER_CLOCK_ENTRY_MAX: usize = 4096;
 
 /// Number of entries for which the tombstone of a deleted key is kept: seconds under full load,

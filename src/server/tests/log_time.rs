@@ -6,7 +6,7 @@ use crate::raft::types::{self, Index, ServerId, SnapshotId, Term, Timestamp};
 use crate::raft::{self, ConnectionId, Recovered};
 use crate::server::executed::Executed;
 use crate::server::gateway::message::MessageBatch;
-use crate::server::gateway::{Level, Slot};
+use crate::server::gateway::{ClientId, Level, Slot};
 use crate::server::{Server, StoreStats};
 
 use super::cluster::{Cluster, Setup};
@@ -46,23 +46,47 @@ fn a_leader_appends_a_timestamp_when_a_key_is_due() {
     assert_eq!(leader.log_time(), Timestamp(9000));
 }
 
-/// Removing thousands of keys takes longer than a tick, so requests would queue behind the entries.
 #[test]
-fn readers_speed_up_the_expiry_of_keys_but_not_their_removal() {
-    let entries_in_a_second = |deadline_after: fn(Timestamp) -> Timestamp| {
+fn readers_speed_up_the_expiry_of_keys() {
+    let (mut leader, mut machine) = single_leader();
+    let start = leader.raft().log().last_index();
+    for tick in 1..=100 {
+        let next_deadline = Some(Timestamp(leader.raft().last_timestamp().0 + 1));
+        report(&mut leader, StoreStats { next_deadline, ..StoreStats::default() });
+        leader.time.has_readers_until_ms = u64::MAX;
+        leader.tick(tick * 10);
+        drain(&mut leader, &mut machine);
+    }
+    assert_eq!(leader.raft().log().last_index().0 - start.0, 100);
+}
+
+/// Requests must not queue behind the entries that remove keys, and writes must not displace them.
+#[test]
+fn the_removal_of_expired_keys_takes_half_of_the_time_with_or_without_writes() {
+    for has_writes in [false, true] {
         let (mut leader, mut machine) = single_leader();
-        let start = leader.raft().log().last_index();
-        for tick in 1..=100 {
-            let next_deadline = Some(deadline_after(leader.raft().last_timestamp()));
-            report(&mut leader, StoreStats { next_deadline, ..StoreStats::default() });
+        let next_deadline = Some(Timestamp(0));
+        let backlog = StoreStats { next_deadline, awaits_removal: true, ..StoreStats::default() };
+        let mut appended_at_ms = Vec::new();
+        for tick in 1..=30 {
+            let now_ms = tick * 10;
+            report(&mut leader, backlog);
             leader.time.has_readers_until_ms = u64::MAX;
-            leader.tick(tick * 10);
-            drain(&mut leader, &mut machine);
+            let before = leader.raft().log().last_index();
+            leader.tick(now_ms);
+            if leader.raft().log().last_index() > before {
+                appended_at_ms.push(now_ms);
+            }
+            if has_writes {
+                leader.submit_requests([(ClientId(1), Slot(tick - 1), increment())]);
+            }
+            let is_removing = appended_at_ms.last().is_some_and(|at_ms| now_ms < at_ms + 30);
+            if !is_removing {
+                drain(&mut leader, &mut machine);
+            }
         }
-        leader.raft().log().last_index().0 - start.0
-    };
-    assert_eq!(entries_in_a_second(|last| Timestamp(last.0 + 1)), 100);
-    assert_eq!(entries_in_a_second(|last| last), 10);
+        assert_eq!(appended_at_ms, [10, 70, 130, 190, 250], "has_writes: {has_writes}");
+    }
 }
 
 #[test]

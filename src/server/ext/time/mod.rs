@@ -21,6 +21,7 @@ use self::clock_offset::RecordedOffset;
 use self::downtime::Restart;
 pub(crate) use self::late_entries::may_set_deadline;
 use self::time_of_day::LoggedOffset;
+use self::timestamps::LastEntry;
 use crate::raft::types::{EntryId, Index, ServerId, Term, Timestamp};
 use crate::server::Server;
 use crate::server::clock::LogClock;
@@ -44,6 +45,7 @@ pub(in crate::server) struct Time {
     pub(in crate::server) is_timestamp_due: bool,
     /// Until this monotonic time, a read may be waiting for a timestamp entry.
     pub(in crate::server) has_readers_until_ms: u64,
+    last_entry: Option<LastEntry>,
 
     /// The wall clock minus the monotonic clock. It changes only when the wall clock steps.
     wall_minus_monotonic_ms: Option<i64>,

@@ -4,10 +4,27 @@
 use super::Time;
 use crate::config::limits::{CLOCK_ENTRY_MS_EXPIRING, CLOCK_ENTRY_MS_MAX, CLOCK_ENTRY_MS_MIN};
 use crate::raft::Raft;
-use crate::raft::types::ServerId;
+use crate::raft::types::{EntryId, Index, ServerId};
 use crate::server::Server;
 
+/// The last timestamp entry that this server has appended. The times are monotonic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct LastEntry {
+    id: EntryId,
+    appended_ms: u64,
+    executed_ms: Option<u64>,
+}
+
 impl Time {
+    /// Call when the applier has executed the entries up to `index`.
+    pub(in crate::server) fn observe_executed(&mut self, index: Index, now_ms: u64) {
+        if let Some(last) = &mut self.last_entry
+            && last.id.index <= index
+        {
+            last.executed_ms.get_or_insert(now_ms);
+        }
+    }
+
     /// Call when `peer` sends a message. A connection would prove nothing, because a rejected peer
     /// keeps reconnecting.
     pub(in crate::server) fn has_rejoined(&mut self, raft: &Raft, peer: ServerId) -> bool {
@@ -32,9 +49,11 @@ impl Server {
     ///
     /// A read of an overdue key waits for the entry. The leader does not know which keys are being
     /// read, so after any recent read the minimum interval is a single tick, once the last entry
-    /// has committed. That does not apply while expired keys await removal: each entry then takes
-    /// longer than a tick to apply, and every request would wait behind a growing queue of them.
+    /// has committed.
     fn ms_until_expiry_entry(&self) -> u64 {
+        if self.store.awaits_removal {
+            return self.ms_until_removal_entry();
+        }
         let Some(deadline) = self.store.next_deadline else { return u64::MAX };
         let until_deadline = deadline.0.saturating_sub(self.clock.now().0);
         if self.executed_index() < self.raft.commit_index() {
@@ -43,11 +62,21 @@ impl Server {
         }
         let has_readers = self.clock.monotonic_ms() < self.time.has_readers_until_ms;
         let is_committed = self.raft.commit_index() == self.raft.log().last_index();
-        let awaits_removal = deadline <= self.raft.last_timestamp();
-        if has_readers && is_committed && !awaits_removal {
+        if has_readers && is_committed {
             return until_deadline;
         }
         until_deadline.max(CLOCK_ENTRY_MS_MIN.saturating_sub(self.clock.idle_ms()))
+    }
+
+    /// An entry that removes thousands of keys delays every request. So the next one waits until
+    /// it has been executed, and then as long again, which leaves half of the time to the clients.
+    /// Their writes do not postpone it, because they may add keys faster than they remove them.
+    fn ms_until_removal_entry(&self) -> u64 {
+        let term = self.raft.current_term();
+        let Some(last) = self.time.last_entry.filter(|it| it.id.term == term) else { return 0 };
+        let Some(executed_ms) = last.executed_ms else { return 1 };
+        let pause_ms = (executed_ms - last.appended_ms).min(CLOCK_ENTRY_MS_MIN);
+        (executed_ms + pause_ms).saturating_sub(self.clock.monotonic_ms())
     }
 
     /// Servers that are short of space keep what is left for deletions.
@@ -66,8 +95,10 @@ impl Server {
         if self.raft.is_leader()
             && self.ms_until_timestamp() == 0
             && self.majority_can_write()
-            && self.raft.propose_time().is_ok()
+            && let Ok(id) = self.raft.propose_time()
         {
+            let appended_ms = self.clock.monotonic_ms();
+            self.time.last_entry = Some(LastEntry { id, appended_ms, executed_ms: None });
             self.time.is_timestamp_due = false;
             self.relay();
         }
