@@ -256,6 +256,13 @@ impl Proposal {
         may_add && actions.all(|it| it.drains() || !it.needs_space())
     }
 
+    /// Whether it [drains](Self::drains) by nothing but deadlines for fields.
+    pub(crate) fn adds_only_deadlines(&self) -> bool {
+        let mut actions = self.statements().iter().map(|statement| &statement.action);
+        actions.clone().any(Action::adds_only_deadlines)
+            && actions.all(|it| it.adds_only_deadlines() || !it.drains())
+    }
+
     /// The databases that its statements use, apart from those that a script selects.
     pub(crate) fn databases(&self) -> DatabaseSet {
         self.statements().iter().map(Statement::databases).fold(DatabaseSet::NONE, BitOr::bitor)

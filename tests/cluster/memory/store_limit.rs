@@ -71,3 +71,29 @@ fn workers_drain_a_store_that_is_far_beyond_its_limit() {
     assert_eq!(reply("RENAME one renamed"), "+OK");
     assert!(reply(&format!("RENAME jobs {}", "n".repeat(60_000))).starts_with("-NOSPACE"));
 }
+
+#[test]
+fn first_deadlines_of_fields_leave_a_part_of_the_reserve_to_the_workers() {
+    const FIELDS: usize = 20_000;
+    let cluster = Cluster::prepare(1);
+    cluster.limit(&format!("store_bytes = {}", 4 * MIB));
+    cluster.start_all();
+    let mut client = cluster.client(1);
+    client.retry("RPUSH jobs a b c");
+    wait_for("the cluster has version 10", LEADER_TIMEOUT, || {
+        let status = Connection::open(&cluster.address(1)).request("STATUS");
+        status.iter().any(|line| line.ends_with("cluster_version: 10")).then_some(())
+    });
+    let fill = "for field = 1, ARGV[1] do redis.call('HSET', 'sessions', field, 'x') end return 1";
+    assert_eq!(client.retry(&format!("EVAL \"{fill}\" 0 {FIELDS}")), ":1");
+    client.retry(&format!("SETRANGE large {} x", 4 * MIB));
+
+    let mut connection = Connection::open(&cluster.address(1));
+    let mut is_refused =
+        |request: &str| connection.request(request).iter().any(|it| it.starts_with("-NOSPACE"));
+    let refused =
+        (1..=FIELDS).find(|it| is_refused(&format!("HEXPIRE sessions 900 FIELDS 1 {it}")));
+    assert!(refused.is_some_and(|field| field > 100), "{refused:?}");
+    assert!(!is_refused("HEXPIRE sessions 1800 FIELDS 1 1"));
+    assert!(!is_refused("LMOVE jobs active LEFT LEFT"));
+}

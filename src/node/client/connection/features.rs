@@ -125,12 +125,18 @@ impl Connection {
     ) -> Result<Annotations, Reply> {
         let is_lock = matches!(proposal, Proposal::Single(it) if it.action.takes_lock());
         self.ext.sentinel.has_written = true;
-        let limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
+        let mut limit = proposal.drains().then(|| self.growth_limit(is_lock)).flatten();
         let mut hold = None;
         if proposal.pops() {
             hold = self.with_pops(|pops, view| pops.begin(slot, proposal, view))?;
         }
-        let database_limits = self.database_limits(proposal.statements(), limit.is_some());
+        let mut database_limits = self.database_limits(proposal.statements(), limit.is_some());
+        if limit.is_some() && proposal.adds_only_deadlines() {
+            // A deadline is smaller than what a worker needs, so the workers would fail first.
+            for limit in limit.iter_mut().chain(database_limits.iter_mut().map(|(_, it)| it)) {
+                limit.reserve_bytes /= 2;
+            }
+        }
         Ok(Annotations { database_limits, ..self.annotate(slot, proposal.pops(), hold, limit) })
     }
 
