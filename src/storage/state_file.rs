@@ -9,7 +9,7 @@ use std::path::Path;
 use thiserror::Error;
 
 use crate::kv::StateMachine;
-use crate::kv::cluster::{ClusterState, Control};
+use crate::kv::cluster::{ClusterState, ClusterVersion, Control};
 use crate::kv::reply::Reply;
 use crate::kv::request::encoding;
 use crate::kv::snapshot::{self, Restore, RestoreError, Verifier};
@@ -52,10 +52,23 @@ pub fn check_log_versions(path: &Path, entries: &[Entry]) -> Result<(), Director
             && let Some(Control::RaiseVersion(version)) = encoding::decode_control(&command.0)
             && !version.is_supported()
         {
-            return Err(unreleased_version(path, version.0));
+            let is_newer = version > ClusterVersion::LATEST;
+            let refusal = if is_newer { newer_version } else { unreleased_version };
+            return Err(refusal(path, version.0));
         }
     }
     Ok(())
+}
+
+fn newer_version(path: &Path, cluster_version: u32) -> DirectoryError {
+    DirectoryError::NotOurs {
+        directory: path.to_path_buf(),
+        what: "data of cluster version",
+        recorded: cluster_version.to_string(),
+        configured: format!("at most {}", ClusterVersion::LATEST),
+        advice: "start the version of raft-server that wrote it, or a later one. To go back to \
+                 this one, restore a backup from before the upgrade",
+    }
 }
 
 /// Replaces the entry by a request that fails, if `raft-server skip-entry` has named it. Returns
@@ -239,8 +252,17 @@ pub(crate) fn check_header(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::types::{EntryId, Index, Term, Timestamp};
+    use crate::raft::types::{Command, EntryId, Index, Term, Timestamp};
     use crate::storage::disk::MemoryDisk;
+
+    #[test]
+    fn the_log_of_a_newer_release_is_not_blamed_on_a_development_build() {
+        let raise = Control::RaiseVersion(ClusterVersion(ClusterVersion::LATEST.0 + 1));
+        let payload = Payload::Command(Command(encoding::encode_control(&raise)));
+        let entry = Entry { id: EntryId::new(Term(1), Index(1)), timestamp: Timestamp(1), payload };
+        let error = check_log_versions(Path::new("data"), &[entry]).expect_err("too new");
+        assert!(error.to_string().contains("start the version of raft-server that"), "{error}");
+    }
 
     /// S31: a state that is corrupt in memory never replaces an intact snapshot.
     #[test]

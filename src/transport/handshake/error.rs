@@ -122,6 +122,11 @@ impl Refusal {
     pub(crate) fn is_other_cluster(text: &str) -> bool {
         text.contains("their cluster id is ")
     }
+
+    /// Whether such an error says that one of the two servers lacks the cluster version.
+    pub(crate) fn is_too_old(text: &str) -> bool {
+        text.contains(" is too old: it supports only cluster version ")
+    }
 }
 
 /// Why a handshake failed.

@@ -417,7 +417,8 @@ fn a_peer_below_the_cluster_version_is_refused() {
     assert_eq!(acceptor.0.into_inner(), 1);
 
     let (dialled, _) = connect(|at| dial_with(at, &Upgraded::default()));
-    assert!(dialled.expect_err("refused").contains("n2 is too old"));
+    let error = dialled.expect_err("refused");
+    assert!(error.contains("n2 is too old") && Refusal::is_too_old(&error), "{error}");
 
     let acceptor = Upgraded::default();
     let (dialled, inbound) =

@@ -66,6 +66,13 @@ fn problem(node: &Node, peer: ServerId, link: &Link) -> Option<Problem> {
         if outage.is_refused() && Refusal::is_other_cluster(&outage.error) {
             return Some(Problem::error("peer-refused", what, TWO_CLUSTERS));
         }
+        if outage.is_refused() && Refusal::is_too_old(&outage.error) {
+            return Some(Problem::warning(
+                "peer-refused",
+                what,
+                "upgrade the server that is too old",
+            ));
+        }
         if outage.is_refused() {
             let advice = "correct the certificate, the configuration or the data directory of the \
                           server that is refused; the other server's log may say more";
