@@ -146,7 +146,8 @@ impl Account {
     ///
     /// If the overdraft ended sooner, it would pass from one connection to the next, each leaving
     /// more memory held. A holder that stalls loses the overdraft if its memory can be borrowed,
-    /// and can be evicted otherwise.
+    /// and can be evicted otherwise. One with unsent popped elements is not evicted: refusing
+    /// the large requests of others loses nothing.
     pub fn grant(&mut self) -> bool {
         let Some((_, total_bytes)) = self.wanted else { return true };
         let budget = Arc::clone(&self.budget);
