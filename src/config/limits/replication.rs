@@ -38,7 +38,7 @@ pub const READERS_MAX: usize = 64;
 /// Minimum interval between clock entries, which a leader appends only to advance log time. On an
 /// idle cluster a key is removed late by at most this much plus the time to commit an entry. The
 /// interval is one tick while clients read, because a read of such a key waits for that entry.
-/// While expired keys await removal, this is the longest pause between two entries.
+/// While expired keys await removal, the interval can be shorter too.
 pub const CLOCK_ENTRY_MS_MIN: u64 = 100;
 
 /// A leader appends a clock entry after this long without a write. It bounds how far log time falls

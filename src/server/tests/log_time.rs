@@ -63,7 +63,12 @@ fn readers_speed_up_the_expiry_of_keys() {
 /// Requests must not queue behind the entries that remove keys, and writes must not displace them.
 #[test]
 fn the_removal_of_expired_keys_takes_half_of_the_time_with_or_without_writes() {
-    for has_writes in [false, true] {
+    for (has_writes, entry_ms, expected) in [
+        (false, 30, [10, 70, 130]),
+        (true, 30, [10, 70, 130]),
+        (false, 70, [10, 110, 210]),
+        (false, 120, [10, 140, 270]),
+    ] {
         let (mut leader, mut machine) = single_leader();
         let next_deadline = Some(Timestamp(0));
         let backlog = StoreStats { next_deadline, awaits_removal: true, ..StoreStats::default() };
@@ -72,6 +77,7 @@ fn the_removal_of_expired_keys_takes_half_of_the_time_with_or_without_writes() {
             let now_ms = tick * 10;
             report(&mut leader, backlog);
             leader.time.has_readers_until_ms = u64::MAX;
+            leader.time.is_timestamp_due = true; // as after a peer has rejoined
             let before = leader.raft().log().last_index();
             leader.tick(now_ms);
             if leader.raft().log().last_index() > before {
@@ -80,12 +86,12 @@ fn the_removal_of_expired_keys_takes_half_of_the_time_with_or_without_writes() {
             if has_writes {
                 leader.submit_requests([(ClientId(1), Slot(tick - 1), increment())]);
             }
-            let is_removing = appended_at_ms.last().is_some_and(|at_ms| now_ms < at_ms + 30);
+            let is_removing = appended_at_ms.last().is_some_and(|at_ms| now_ms < at_ms + entry_ms);
             if !is_removing {
                 drain(&mut leader, &mut machine);
             }
         }
-        assert_eq!(appended_at_ms, [10, 70, 130, 190, 250], "has_writes: {has_writes}");
+        assert_eq!(appended_at_ms[..3], expected, "{has_writes} {entry_ms}");
     }
 }
 

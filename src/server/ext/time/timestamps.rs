@@ -37,7 +37,9 @@ impl Server {
     /// peer rejoins, subject to a minimum interval, and in any case after a maximum interval.
     pub(in crate::server) fn ms_until_timestamp(&self) -> u64 {
         let idle_ms = self.clock.idle_ms();
-        let until_due = if self.time.is_timestamp_due {
+        let until_due = if self.store.awaits_removal {
+            self.ms_until_removal_entry()
+        } else if self.time.is_timestamp_due {
             CLOCK_ENTRY_MS_MIN.saturating_sub(idle_ms)
         } else {
             self.ms_until_expiry_entry()
@@ -45,15 +47,12 @@ impl Server {
         until_due.min(self.idle_ms_max().saturating_sub(idle_ms))
     }
 
-    /// The time until an entry is needed to expire a key, or to remove one that has expired.
+    /// The time until an entry is needed to expire a key.
     ///
     /// A read of an overdue key waits for the entry. The leader does not know which keys are being
     /// read, so after any recent read the minimum interval is a single tick, once the last entry
     /// has committed.
     fn ms_until_expiry_entry(&self) -> u64 {
-        if self.store.awaits_removal {
-            return self.ms_until_removal_entry();
-        }
         let Some(deadline) = self.store.next_deadline else { return u64::MAX };
         let until_deadline = deadline.0.saturating_sub(self.clock.now().0);
         if self.executed_index() < self.raft.commit_index() {
@@ -68,15 +67,18 @@ impl Server {
         until_deadline.max(CLOCK_ENTRY_MS_MIN.saturating_sub(self.clock.idle_ms()))
     }
 
-    /// An entry that removes thousands of keys delays every request. So the next one waits until
-    /// it has been executed, and then as long again, which leaves half of the time to the clients.
-    /// Their writes do not postpone it, because they may add keys faster than they remove them.
+    /// The time until the next entry that removes expired keys. Writes do not postpone it, because
+    /// they may add keys faster than they remove them.
+    ///
+    /// Such an entry delays every request. So the next one waits until it has been executed, and
+    /// then as long again, which leaves half of the time to the clients. The interval has a limit,
+    /// because an entry that takes long has usually waited for a disk or the network.
     fn ms_until_removal_entry(&self) -> u64 {
         let term = self.raft.current_term();
         let Some(last) = self.time.last_entry.filter(|it| it.id.term == term) else { return 0 };
         let Some(executed_ms) = last.executed_ms else { return 1 };
-        let pause_ms = (executed_ms - last.appended_ms).min(CLOCK_ENTRY_MS_MIN);
-        (executed_ms + pause_ms).saturating_sub(self.clock.monotonic_ms())
+        let interval_ms = (2 * (executed_ms - last.appended_ms)).min(CLOCK_ENTRY_MS_MIN);
+        (last.appended_ms + interval_ms).saturating_sub(self.clock.monotonic_ms())
     }
 
     /// Servers that are short of space keep what is left for deletions.
