@@ -256,10 +256,11 @@ impl Proposal {
         may_add && actions.all(|it| it.drains() || !it.needs_space())
     }
 
-    /// Whether it [drains](Self::drains) by nothing but deadlines for fields.
+    /// Whether it [drains](Self::drains) by nothing but deadlines for fields. ONCE adds a record.
     pub(crate) fn adds_only_deadlines(&self) -> bool {
         let mut actions = self.statements().iter().map(|statement| &statement.action);
-        actions.clone().any(Action::adds_only_deadlines)
+        !matches!(self, Proposal::Once { .. })
+            && actions.clone().any(Action::adds_only_deadlines)
             && actions.all(|it| it.adds_only_deadlines() || !it.drains())
     }
 
