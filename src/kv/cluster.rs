@@ -69,6 +69,11 @@ impl ClusterVersion {
     pub(crate) fn is_supported(self) -> bool {
         self == ClusterVersion::V1 || (ClusterVersion::V6..=ClusterVersion::LATEST).contains(&self)
     }
+
+    /// Whether only a later release can execute entries at this version.
+    pub(crate) fn is_too_new(self) -> bool {
+        self > ClusterVersion::LATEST
+    }
 }
 
 impl Default for ClusterVersion {

@@ -52,8 +52,7 @@ pub fn check_log_versions(path: &Path, entries: &[Entry]) -> Result<(), Director
             && let Some(Control::RaiseVersion(version)) = encoding::decode_control(&command.0)
             && !version.is_supported()
         {
-            let is_newer = version > ClusterVersion::LATEST;
-            let refusal = if is_newer { newer_version } else { unreleased_version };
+            let refusal = if version.is_too_new() { newer_version } else { unreleased_version };
             return Err(refusal(path, version.0));
         }
     }
