@@ -367,6 +367,10 @@ impl ReplyQueue {
         self.places[self.offset(slot)].is_write
     }
 
+    pub fn has_write(&self) -> bool {
+        self.has_write_from(Slot(self.first_slot))
+    }
+
     /// Whether the queue has a write in `slot` or a later one.
     pub fn has_write_from(&self, slot: Slot) -> bool {
         let offset = slot.0.saturating_sub(self.first_slot) as usize;

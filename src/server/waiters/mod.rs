@@ -184,6 +184,14 @@ impl Waiters {
         }
     }
 
+    /// Lets the client pop even while pops are paused. This is for a pop that is pipelined behind a
+    /// write: if it were dismissed, a library would send the whole pipeline again.
+    pub(crate) fn exempt_from_pause(&mut self, client: ClientId) {
+        if let Some(waiter) = self.tickets.get(&client).and_then(|it| self.waiters.get_mut(it)) {
+            waiter.can_be_paused = false;
+        }
+    }
+
     /// Takes the state after a batch of tasks, with the events of that batch. `is_restored` says
     /// that a snapshot has replaced the state, which changes keys without events.
     pub(crate) fn observe(&mut self, machine: &StateMachine, events: &[Event], is_restored: bool) {
@@ -292,15 +300,14 @@ impl Waiters {
         while let Some(ticket) = self.runnable.pop_first() {
             let waiter = self.waiters.get_mut(&ticket).expect("only a waiter is runnable");
             let client = waiter.client;
+            let is_paused = self.are_pops_paused && waiter.can_be_paused;
             let order = waiter.step(&mut self.queues);
             waiter.pass_on(&self.queues, &mut self.runnable);
             if matches!(order, Some(Order::Finish(_) | Order::Dismiss(_))) {
                 self.leave(client);
             }
             match order {
-                Some(Order::Submit(attempt))
-                    if self.are_pops_paused && attempt.statement.pops() =>
-                {
+                Some(Order::Submit(attempt)) if is_paused && attempt.statement.pops() => {
                     self.paused_attempts.insert(ticket, attempt);
                 }
                 Some(order) => orders.push((client, order)),

@@ -261,6 +261,14 @@ fn a_paused_pop_takes_nothing_until_it_is_resumed_or_dismissed() {
 }
 
 #[test]
+fn a_pop_that_is_exempt_from_the_pause_takes_its_element() {
+    let mut it = Harness::blocked_in(&["BLPOP q 0"; 2]);
+    it.waiters.exempt_from_pause(ClientId(2));
+    it.waiters.pause_pops(true);
+    assert_eq!(it.after(&["RPUSH q a b"]), ["2: q a"]);
+}
+
+#[test]
 fn a_stream_entry_wakes_every_reader_and_one_consumer_of_each_group() {
     let mut it = Harness::blocked_in(&["XREAD BLOCK 0 STREAMS t s 5 $"; 2]);
     it.batch(&["XGROUP CREATE s g $ MKSTREAM", "XGROUP CREATE s h $", "SADD t x"]);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use super::redelivery::open;
-use super::redelivery_by_default::{start_with_metrics, wait_until_no_pop_is_held};
+use super::redelivery_by_default::{stalled_worker, start_with_metrics, wait_until_no_pop_is_held};
 use crate::support::{Cluster, Connection, Protocol, REPLY_TIMEOUT, wait_for};
 
 const JOBS: usize = 20_000;
@@ -107,6 +107,30 @@ fn stopping_all_servers_together_or_in_turn_repeats_no_job() {
         let left = open(cluster, 1).integer("LLEN jobs") as usize;
         assert_eq!(received.load(Relaxed) + left, JOBS, "in turn: {is_in_turn}");
     }
+}
+
+/// If the connection ended between the write and a pop, redis-py would send the write again.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_stopping_server_serves_the_pops_that_are_pipelined_behind_a_write() {
+    let cluster = &start_with_jobs();
+    let stopping = cluster.follower();
+    // The pops stay paused for as long as the server waits for this worker.
+    let _stalled = stalled_worker(cluster, stopping, "BLPOP jobs 0\n");
+    let mut plain = connect(cluster, stopping);
+    plain.socket().set_read_timeout(Some(Duration::from_millis(200))).expect("it is open");
+    let mut pipelining = connect(cluster, stopping);
+    cluster.signal(stopping, Signal::TERM);
+    while pop(&mut plain) {}
+
+    let pipeline = ["INCR done", "BRPOP jobs 0", "BRPOP jobs 0"];
+    pipelining.send(&pipeline.map(|line| Protocol::Resp.encode(line)).concat());
+    assert_eq!(pipelining.read_integer(), 1);
+    for _ in 0..2 {
+        assert_eq!(pipelining.try_reply().expect("it is still open").len(), 3);
+    }
+    assert!(!pop(&mut pipelining), "a pop of its own is paused");
+    assert!(cluster.wait_exit(stopping, REPLY_TIMEOUT).success());
 }
 
 /// The server has read only the start of this pipeline when it stops. A socket that is closed with

@@ -40,6 +40,9 @@ pub struct Pipeline {
     close_at: Option<Instant>,
     /// A refused pipeline has ended, and the gateway does not know yet.
     pub(super) has_ended: bool,
+    /// The input that is being parsed came with a write that a blocking command has waited for. The
+    /// reply queue no longer has that write.
+    pub(super) has_earlier_write: bool,
 }
 
 impl Pipeline {

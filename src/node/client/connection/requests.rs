@@ -159,6 +159,8 @@ impl Connection {
         }
         if self.session.has_partial_request() {
             self.request_deadline = Some(deadline.unwrap_or(now + self.request_timeout));
+        } else {
+            self.pipeline.has_earlier_write = false;
         }
         DriverAction::Read { deadline: self.request_deadline }
     }

@@ -90,7 +90,9 @@ impl Connection {
         if let Some(command) = blocking_call(&request) {
             self.submit_last(turn); // only adjacent requests are merged
             self.confirm_rights(turn);
-            self.blocked = Wait::schedule(command, pending, &mut self.replies).map(Blocked::Wait);
+            let follows_write = self.pipeline.has_earlier_write || self.replies.has_write();
+            let wait = Wait::schedule(command, pending, follows_write, &mut self.replies);
+            self.blocked = wait.map(Blocked::Wait);
             return;
         }
         let slot = self.replies.next_slot();

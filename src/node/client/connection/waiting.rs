@@ -25,7 +25,7 @@ impl Connection {
     /// What the driver must do, if the connection has a blocking command.
     pub(super) fn advance_wait(&mut self) -> Option<DriverAction> {
         let Some(Blocked::Wait(wait)) = &mut self.blocked else { return None };
-        let slot = wait.slot;
+        let Wait { slot, follows_write, .. } = **wait;
         // The gateway's answer to a SUBSCRIBE can follow the confirmation, and the waiter would
         // take it for its own.
         if !self.replies.has_reached(slot) || self.ext.pubsub.has_pending() {
@@ -45,7 +45,8 @@ impl Connection {
         Some(match authorized {
             Ok(revision) => {
                 let is_tracked = self.session.tracking().is_some() && !call.call().writes();
-                let request = WaitRequest { slot, database, call, revision, is_tracked };
+                let request =
+                    WaitRequest { slot, database, call, revision, is_tracked, follows_write };
                 DriverAction::Join(Box::new(request))
             }
             Err(refusal) => {
@@ -104,10 +105,11 @@ impl Connection {
     /// Removes the blocking command. The time for which the client was blocked is not latency, so
     /// the latency counts from `woken_at`, or else from now.
     pub(super) fn forget_wait(&mut self, woken_at: Option<Instant>) {
-        if let Some(&Wait { slot, is_blocked, .. }) = self.wait() {
+        if let Some(&Wait { slot, is_blocked, follows_write, .. }) = self.wait() {
             if is_blocked {
                 self.replies.restart_latency(slot, woken_at);
             }
+            self.pipeline.has_earlier_write = follows_write && self.session.has_partial_request();
             self.blocked = None;
         }
     }

@@ -36,6 +36,8 @@ pub struct WaitRequest {
     pub revision: u64,
     /// It is a read whose reply the client may cache.
     pub is_tracked: bool,
+    /// See [`Wait::follows_write`].
+    pub follows_write: bool,
 }
 
 pub struct Wait {
@@ -46,6 +48,8 @@ pub struct Wait {
     lock: Option<Action>,
     /// The client is a person or a shell script, and not a library.
     is_line_client: bool,
+    /// The command is pipelined behind a write.
+    pub follows_write: bool,
     /// The keys had nothing for the client.
     pub is_blocked: bool,
     /// A request of the wait has yet to be answered.
@@ -85,6 +89,7 @@ impl Wait {
     pub fn schedule(
         command: (Database, BlockingCall),
         place: PendingReply,
+        follows_write: bool,
         replies: &mut ReplyQueue,
     ) -> Option<Box<Wait>> {
         if command.1.keys().len() > WAITED_KEYS_MAX {
@@ -104,6 +109,7 @@ impl Wait {
             keys: Registration::of(command.1.keys().iter().map(|key| &key[..])),
             command: Some(command),
             is_line_client,
+            follows_write,
             is_blocked: false,
             has_request: true,
             is_reading: false,

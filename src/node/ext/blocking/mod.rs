@@ -38,12 +38,15 @@ pub fn start() -> SharedWaiters {
 
 /// Begins a client's wait. Returns its first request, which is a read.
 pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
-    let WaitRequest { slot, database, call, revision, is_tracked } = request;
+    let WaitRequest { slot, database, call, revision, is_tracked, follows_write } = request;
     node.server.probe.note(|| Observation::WaitBegun(client, slot));
     let first = node.blocking.update(|waiters| {
         let first = waiters.join(client, database, call, node.blocking.now_ms());
         if is_tracked {
             waiters.end_with_attempt(client);
+        }
+        if follows_write {
+            waiters.exempt_from_pause(client);
         }
         first
     });

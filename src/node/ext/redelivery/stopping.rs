@@ -2,7 +2,8 @@
 //!
 //! A stopping server first pauses its blocking pops, and goes on serving everything else. A worker
 //! such as Celery's can therefore record its last job over another connection. Only when the pops
-//! are settled does the server close its port and its connections.
+//! are settled does the server close its port and its connections. A pop that is pipelined behind a
+//! write is not paused, because a library would repeat that write on its next connection.
 //!
 //! A confirmation needs a majority. So if the stopping servers would leave none, every server
 //! pauses its pops, and the stopping servers wait for the pops of the others too.
