@@ -210,7 +210,7 @@ pub fn tick(node: &Node, now: Instant, has_ticked: bool) -> Due {
     node.stats.tick(now);
     pubsub::tick(node, !node.tracking.is_idle());
     redelivery::tick(node);
-    node.blocking.are_pops_paused.store(redelivery::stopping::is_leaving(node), Relaxed);
+    node.blocking.set_pause(redelivery::stopping::pause(node));
     node.server.read(|server| node.settings.store_limit.follow_limits(server.gateway()));
     Due { feeds: feed::tick(node), has_waits: node.blocking.tick(node.health()) }
 }

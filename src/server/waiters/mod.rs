@@ -85,6 +85,22 @@ pub(crate) struct WaiterRequest {
     pub(crate) is_stale: bool,
 }
 
+/// Which blocking pops go on waiting although their keys have elements. A refusal would be an error
+/// for their programs, whereas a pause is not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Pause {
+    /// Those that are not pipelined behind a write.
+    pub(crate) plain: bool,
+    /// Those that are. If one is dismissed, a library may send its whole pipeline again.
+    pub(crate) pipelined: bool,
+}
+
+impl Pause {
+    fn applies_to(self, waiter: &Waiter) -> bool {
+        if waiter.follows_write { self.pipelined } else { self.plain }
+    }
+}
+
 /// The clients that wait at one server.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Waiters {
@@ -98,7 +114,7 @@ pub(crate) struct Waiters {
     deadlines: BTreeSet<(u64, Ticket)>,
     /// The waiters that may have a next step.
     runnable: BTreeSet<Ticket>,
-    are_pops_paused: bool,
+    pause: Pause,
     /// The attempts that have not been submitted because of that. They count as in flight.
     paused_attempts: BTreeMap<Ticket, WaiterRequest>,
 }
@@ -184,11 +200,10 @@ impl Waiters {
         }
     }
 
-    /// Lets the client pop even while pops are paused. This is for a pop that is pipelined behind a
-    /// write: if it were dismissed, a library would send the whole pipeline again.
-    pub(crate) fn exempt_from_pause(&mut self, client: ClientId) {
+    /// Notes that the client's command is pipelined behind a write. See [`Pause::pipelined`].
+    pub(crate) fn mark_as_pipelined(&mut self, client: ClientId) {
         if let Some(waiter) = self.tickets.get(&client).and_then(|it| self.waiters.get_mut(it)) {
-            waiter.can_be_paused = false;
+            waiter.follows_write = true;
         }
     }
 
@@ -249,10 +264,9 @@ impl Waiters {
         has_ended || has_paused_attempts
     }
 
-    /// Sets whether blocking pops go on waiting although their keys have elements. A refusal would
-    /// be an error for their programs, whereas a pause is not.
-    pub(crate) fn pause_pops(&mut self, are_paused: bool) {
-        self.are_pops_paused = are_paused;
+    /// The attempts that are held back are submitted once no pop is paused any more.
+    pub(crate) fn pause_pops(&mut self, pause: Pause) {
+        self.pause = pause;
     }
 
     /// Ends the waits that would have popped by now, so that their clients pop at another server.
@@ -292,7 +306,7 @@ impl Waiters {
     /// must be submitted in the order of the result.
     pub(crate) fn take_orders(&mut self) -> Vec<(ClientId, Order)> {
         let mut orders = Vec::new();
-        if !self.are_pops_paused {
+        if self.pause == Pause::default() {
             while let Some((ticket, attempt)) = self.paused_attempts.pop_first() {
                 orders.push((self.waiters[&ticket].client, Order::Submit(attempt)));
             }
@@ -300,7 +314,7 @@ impl Waiters {
         while let Some(ticket) = self.runnable.pop_first() {
             let waiter = self.waiters.get_mut(&ticket).expect("only a waiter is runnable");
             let client = waiter.client;
-            let is_paused = self.are_pops_paused && waiter.can_be_paused;
+            let is_paused = self.pause.applies_to(waiter);
             let order = waiter.step(&mut self.queues);
             waiter.pass_on(&self.queues, &mut self.runnable);
             if matches!(order, Some(Order::Finish(_) | Order::Dismiss(_))) {

@@ -248,12 +248,12 @@ fn an_unhealthy_server_dismisses_its_waiters_but_not_their_attempts() {
 #[test]
 fn a_paused_pop_takes_nothing_until_it_is_resumed_or_dismissed() {
     let mut it = Harness::blocked_in(&["BLPOP q 0", "BLPOP q 0", "BLMOVE from to LEFT LEFT 0"]);
-    it.waiters.pause_pops(true);
+    it.waiters.pause_pops(Pause { plain: true, pipelined: false });
     assert_eq!(it.after(&["RPUSH q a", "RPUSH from b"]), ["3: b"]);
-    it.waiters.pause_pops(false);
+    it.waiters.pause_pops(Pause::default());
     assert_eq!(it.settle(), ["1: q a"]);
 
-    it.waiters.pause_pops(true);
+    it.waiters.pause_pops(Pause { plain: true, pipelined: false });
     assert!(it.after(&["RPUSH q c"]).is_empty());
     it.waiters.dismiss_paused(Unhealthy::Stopping);
     assert_eq!(it.settle(), ["2: stopping"]);
@@ -261,11 +261,13 @@ fn a_paused_pop_takes_nothing_until_it_is_resumed_or_dismissed() {
 }
 
 #[test]
-fn a_pop_that_is_exempt_from_the_pause_takes_its_element() {
-    let mut it = Harness::blocked_in(&["BLPOP q 0"; 2]);
-    it.waiters.exempt_from_pause(ClientId(2));
-    it.waiters.pause_pops(true);
-    assert_eq!(it.after(&["RPUSH q a b"]), ["2: q a"]);
+fn pops_that_are_pipelined_behind_a_write_have_a_pause_of_their_own() {
+    for (pipelined, served) in [(false, vec!["2: q a"]), (true, vec![])] {
+        let mut it = Harness::blocked_in(&["BLPOP q 0"; 2]);
+        it.waiters.mark_as_pipelined(ClientId(2));
+        it.waiters.pause_pops(Pause { plain: true, pipelined });
+        assert_eq!(it.after(&["RPUSH q a b"]), served);
+    }
 }
 
 #[test]

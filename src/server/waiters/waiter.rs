@@ -63,8 +63,8 @@ pub(super) struct Waiter {
     was_valid: bool,
     /// A timeout must not end the wait before one more attempt.
     pub(super) needs_last_attempt: bool,
-    /// A pause of pops applies to this waiter.
-    pub(super) can_be_paused: bool,
+    /// The command is pipelined behind a write.
+    pub(super) follows_write: bool,
     interruption: Option<Interruption>,
     /// The answer for the client, once a request has decided it.
     answer: Option<Answer>,
@@ -93,7 +93,7 @@ impl Waiter {
             is_blocked: false,
             was_valid: false,
             needs_last_attempt: false,
-            can_be_paused: true,
+            follows_write: false,
             interruption: None,
             answer: None,
         }

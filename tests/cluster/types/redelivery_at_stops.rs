@@ -36,6 +36,13 @@ fn pop(worker: &mut Connection) -> bool {
     request(worker, "BRPOP jobs 0").is_ok_and(|reply| !reply[0].starts_with('-'))
 }
 
+/// The same, with a write in front of the pop.
+fn write_and_pop(worker: &mut Connection) -> bool {
+    let pipeline = ["INCR done", "BRPOP jobs 0"].map(|line| Protocol::Resp.encode(line));
+    let reply = worker.try_send(&pipeline.concat()).and_then(|()| worker.try_reply());
+    reply.and_then(|_| worker.try_reply()).is_ok_and(|reply| !reply[0].starts_with('-'))
+}
+
 fn wait_for_more(received: &AtomicUsize) {
     let enough = received.load(Relaxed) + 50;
     wait_for("some jobs", REPLY_TIMEOUT, || (received.load(Relaxed) > enough).then_some(()));
@@ -79,7 +86,7 @@ fn a_worker_can_record_its_last_job_over_another_connection() {
 fn stopping_all_servers_together_or_in_turn_repeats_no_job() {
     let cluster = &start_with_jobs();
     let received = &AtomicUsize::new(0);
-    let work = |mut worker: Connection| {
+    let work = |mut worker: Connection, pop: fn(&mut Connection) -> bool| {
         while pop(&mut worker) {
             received.fetch_add(1, Relaxed);
             thread::sleep(Duration::from_millis(30));
@@ -87,8 +94,11 @@ fn stopping_all_servers_together_or_in_turn_repeats_no_job() {
     };
     for is_in_turn in [false, false, true] {
         thread::scope(|scope| {
-            for worker in [1, 2, 3].repeat(4).into_iter().map(|id| connect(cluster, id)) {
-                scope.spawn(move || work(worker));
+            for id in [1, 2, 3].repeat(4) {
+                let plain = connect(cluster, id);
+                let pipelining = connect(cluster, id);
+                scope.spawn(move || work(plain, pop));
+                scope.spawn(move || work(pipelining, write_and_pop));
             }
             wait_for_more(received);
             for id in 1..=3 {

@@ -11,7 +11,6 @@ pub mod pipelines;
 pub mod waiters;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 
 use self::connection::WaitRequest;
 pub use self::waiters::SharedWaiters;
@@ -30,7 +29,8 @@ pub fn start() -> SharedWaiters {
     SharedWaiters {
         waiters: Mutex::default(),
         is_empty: true.into(),
-        are_pops_paused: false.into(),
+        are_plain_pops_paused: false.into(),
+        are_pipelined_pops_paused: false.into(),
         started: clock::now(),
         keys: Arc::default(),
     }
@@ -46,7 +46,7 @@ pub fn join(node: &Node, client: ClientId, request: WaitRequest) -> Submission {
             waiters.end_with_attempt(client);
         }
         if follows_write {
-            waiters.exempt_from_pause(client);
+            waiters.mark_as_pipelined(client);
         }
         first
     });
@@ -109,7 +109,7 @@ fn carry_out(
 ) -> Vec<Arc<Client>> {
     let mut requests = Vec::new();
     let mut ended = Vec::new();
-    waiters.pause_pops(node.blocking.are_pops_paused.load(Relaxed));
+    waiters.pause_pops(node.blocking.pause());
     // A waiter that leaves passes its turn on, which creates more orders.
     while let orders = waiters.take_orders()
         && !orders.is_empty()

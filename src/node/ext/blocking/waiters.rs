@@ -11,7 +11,7 @@ use super::pipelines::WaitedKeys;
 use crate::locks::Mutex;
 use crate::node::clock;
 use crate::server::Unhealthy;
-use crate::server::waiters::Waiters;
+use crate::server::waiters::{Pause, Waiters};
 
 /// A tick that cannot get the lock within this time is skipped.
 const TICK_WAIT_MAX: Duration = Duration::from_millis(1);
@@ -21,13 +21,26 @@ pub struct SharedWaiters {
     pub(super) waiters: Mutex<Waiters>,
     /// Nobody waits, so the lock need not be taken.
     pub(super) is_empty: AtomicBool,
-    /// See [`Waiters::pause_pops`]. The ticker sets it, and must not wait for the lock.
-    pub are_pops_paused: AtomicBool,
+    /// The two parts of the [`Pause`]. The ticker sets them, and must not wait for the lock.
+    pub(super) are_plain_pops_paused: AtomicBool,
+    pub(super) are_pipelined_pops_paused: AtomicBool,
     pub(super) started: Instant,
     pub keys: Arc<WaitedKeys>,
 }
 
 impl SharedWaiters {
+    pub(crate) fn set_pause(&self, pause: Pause) {
+        self.are_plain_pops_paused.store(pause.plain, Ordering::Relaxed);
+        self.are_pipelined_pops_paused.store(pause.pipelined, Ordering::Relaxed);
+    }
+
+    pub(super) fn pause(&self) -> Pause {
+        Pause {
+            plain: self.are_plain_pops_paused.load(Ordering::Relaxed),
+            pipelined: self.are_pipelined_pops_paused.load(Ordering::Relaxed),
+        }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.is_empty.load(Ordering::Acquire)
     }

@@ -2,8 +2,7 @@
 //!
 //! A stopping server first pauses its blocking pops, and goes on serving everything else. A worker
 //! such as Celery's can therefore record its last job over another connection. Only when the pops
-//! are settled does the server close its port and its connections. A pop that is pipelined behind a
-//! write is not paused, because a library would repeat that write on its next connection.
+//! are settled does the server close its port and its connections.
 //!
 //! A confirmation needs a majority. So if the stopping servers would leave none, every server
 //! pauses its pops, and the stopping servers wait for the pops of the others too.
@@ -14,6 +13,7 @@ use crate::kv::store::{HeldPop, HeldPops, PopId};
 use crate::node::context::Node;
 use crate::raft::types::{Index, ServerId};
 use crate::server::Server;
+use crate::server::waiters::Pause;
 
 /// The time for the notice of a shutdown to reach the other servers, and for the last pops to enter
 /// the log. Of two servers that are stopped together, at least one then knows about the other.
@@ -22,6 +22,22 @@ const NOTICE_TIME: Duration = Duration::from_millis(150);
 /// Whether this server should pause its blocking pops, and confirm the others soon.
 pub fn is_leaving(node: &Node) -> bool {
     node.links.is_stopping() || is_majority_leaving(node)
+}
+
+/// The pops that this server holds back.
+///
+/// Ending a connection between a write and its pop could make a library repeat the write. So such
+/// pops are served for as long as the server can still confirm them. It can always delay its own
+/// exit for that, but not the exit of another server.
+pub(crate) fn pause(node: &Node) -> Pause {
+    let plain = is_leaving(node);
+    let pipelined = plain && is_majority_leaving(node) && is_any_peer_stopping(node);
+    Pause { plain, pipelined }
+}
+
+fn is_any_peer_stopping(node: &Node) -> bool {
+    let stopping = node.links.stopping_peers();
+    node.server.read(|server| stopping.iter().any(|id| is_running(server, *id)))
 }
 
 /// Whether some server is stopping, and the rest could not commit anything without those that are.
