@@ -83,14 +83,14 @@ TEXT
 # Whether the work tree differs from a commit in what a section checks. Without that commit in the
 # history, everything counts as changed.
 has_changed() { # has_changed SECTION COMMIT
-    local paths server=(src/{raft,server,storage,kv,protocol,node,transport,config,main.rs})
+    local paths server=(src/{raft,server,storage,kv,protocol,node,transport,config,locks,main.rs})
     case $1 in
         mutants | sim-* | abort) paths=("${server[@]}" src/{sim,lab/mutants} tests/sim) ;;
         wide-raft) paths=(src/raft tests/raft) ;;
         wide-storage) paths=(src/storage tests/storage) ;;
         wide-fuzz) paths=(src/{kv,protocol} tests/fuzz) ;;
         entries | speed-entries) paths=(src/kv) ;;
-        memory-*) paths=(src/{kv,node,server,config,main.rs} tests/cluster/{memory,support}) ;;
+        memory-*) paths=(src/{kv,node,server,config,locks,main.rs} tests/cluster/{memory,support}) ;;
         faults | threads | slow | secure | root | speed-servers)
             paths=("${server[@]}" src/cli tests/cluster) ;;
         redis-*) paths=(src/{kv,protocol,node} tests/{clients,external/redis}) ;;

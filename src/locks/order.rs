@@ -19,8 +19,12 @@ type Name = &'static str;
 static LATER: parking_lot::RwLock<BTreeMap<Name, BTreeSet<Name>>> =
     parking_lot::RwLock::new(BTreeMap::new());
 
+/// The locks that one thread holds, in no order. It allocates nothing, because the tests of memory
+/// run hundreds of threads.
+type HeldNames = [Option<Name>; 16];
+
 thread_local! {
-    static HELD: RefCell<Vec<Name>> = const { RefCell::new(Vec::new()) };
+    static HELD: RefCell<HeldNames> = const { RefCell::new([None; _]) };
 }
 
 /// While it exists, this thread counts as holding the lock.
@@ -34,7 +38,7 @@ impl Held {
     #[inline]
     pub(super) fn before_waiting(name: Name) -> Held {
         with_held(|held| {
-            for earlier in held.iter() {
+            for earlier in held.iter().flatten() {
                 record(earlier, name);
             }
         });
@@ -44,7 +48,10 @@ impl Held {
     /// For an attempt that gives up, and so cannot deadlock.
     #[inline]
     pub(super) fn in_any_order(name: Name) -> Held {
-        with_held(|held| held.push(name));
+        with_held(|held| {
+            let free = held.iter_mut().find(|place| place.is_none());
+            *free.expect("a thread holds only a few locks") = Some(name);
+        });
         Held(name)
     }
 }
@@ -53,18 +60,17 @@ impl Drop for Held {
     #[inline]
     fn drop(&mut self) {
         with_held(|held| {
-            if let Some(position) = held.iter().rposition(|name| *name == self.0) {
-                held.remove(position);
+            if let Some(place) = held.iter_mut().find(|place| **place == Some(self.0)) {
+                *place = None;
             }
         });
     }
 }
 
 #[inline]
-fn with_held(change: impl FnOnce(&mut Vec<Name>)) {
+fn with_held(change: impl FnOnce(&mut HeldNames)) {
     if IS_CHECKED {
-        // A destructor may take a lock after the thread's list is gone.
-        let _ = HELD.try_with(|held| change(&mut held.borrow_mut()));
+        HELD.with_borrow_mut(change);
     }
 }
 
