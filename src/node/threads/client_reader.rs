@@ -36,6 +36,9 @@ const REFUSAL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// refused.
 const BLOCKED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How often an idle thread that may own many empty pages checks whether it should free them.
+const COLLECTION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
 /// How often a socket that is not being read is checked for an error.
 const HALF_CLOSED_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -82,6 +85,7 @@ fn run(node: &Arc<Node>, client: &Arc<Client>, wakeups: &Wakeups, buffer: Vec<u8
         timeout: None,
         is_checking: false,
         has_read_much: false,
+        may_own_empty_pages: false,
         read_ahead_at: Instant::now(),
     };
     loop {
@@ -122,6 +126,8 @@ struct Input {
     is_checking: bool,
     /// A read has filled the whole buffer since the connection was last idle.
     has_read_much: bool,
+    /// The log may still have had this thread's large requests when it last freed its pages.
+    may_own_empty_pages: bool,
     /// When the connection last had input to read ahead, or no reason to look for any.
     read_ahead_at: Instant,
 }
@@ -164,7 +170,9 @@ impl Input {
         self.is_checking |= report.may_be_refused;
         let interval =
             if report.is_blocked_on_keys { BLOCKED_CHECK_INTERVAL } else { REFUSAL_CHECK_INTERVAL };
-        let timeout = timeout.into_iter().chain(self.is_checking.then_some(interval)).min();
+        let refusal_check = self.is_checking.then_some(interval);
+        let collection_check = self.may_own_empty_pages.then_some(COLLECTION_CHECK_INTERVAL);
+        let timeout = [timeout, refusal_check, collection_check].into_iter().flatten().min();
         if timeout != self.timeout && client.socket.tcp().set_read_timeout(timeout).is_ok() {
             self.timeout = timeout;
         }
@@ -187,6 +195,10 @@ impl Input {
                 // fast paths, so many threads can be idle that their pages would take all memory.
                 if std::mem::take(&mut self.has_read_much) && !node.config.tuning.fast_paths {
                     mimalloc::collect(true);
+                    self.may_own_empty_pages = true;
+                }
+                if self.may_own_empty_pages {
+                    node.memory.defragmenter.collect_if_due();
                 }
                 if deadline.is_some_and(|deadline| until(deadline).is_zero()) {
                     client.with_connection(Connection::read_timed_out);
