@@ -26,7 +26,7 @@ impl Server {
             self.is_upkeep_due = true;
             self.gateway.observe_leader(leadership.0, leadership.1);
             if let (Some(_), term) = leadership {
-                self.elections.observe_leader(term); // ext::elections
+                self.elections.observe_leader(term, self.raft.is_leader()); // ext::elections
             }
         }
         self.gateway.observe_commit(self.raft.commit_index(), self.raft.leader_commit());

@@ -77,18 +77,16 @@ groups:
             One more failure stops the cluster that {{ $labels.instance }} leads. Find the missing
             server with `raft-server member list`, and start or replace it. Restart no other.
 
-      # A read replica takes no part in a leadership transfer, so every change surprises it.
+      # Only the winner counts an election.
       - alert: RaftServerFrequentElections
-        expr: >-
-          increase(raft_server_unplanned_leader_changes_total[15m]) > 5
-          and raft_server_is_voter == 1
+        expr: increase(raft_server_unplanned_leader_changes_total[15m]) >= 3
         for: 1m
         labels:
           severity: warning
         annotations:
           summary: >-
-            {{ $labels.instance }} sees the leader change often. Look for a slow disk, a busy host
-            or packet loss. On a slow network, raise [raft] election_ms.
+            {{ $labels.instance }} often replaces the leader. Look for a slow disk, a busy host or
+            packet loss on all servers. On a slow network, raise [raft] election_ms.
 
       # It does not have what the leader had a minute ago, whatever the rate of writes.
       - alert: RaftServerPeerLagging

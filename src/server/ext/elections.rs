@@ -1,6 +1,8 @@
-//! Counts the changes of the leader that no leadership transfer has caused.
+//! Counts the elections that this server has won although no leadership transfer had started them.
 //!
 //! Restarts and upgrades transfer the leadership, so only this count says that something is wrong.
+//! Only the winner counts. It may win before it has sent `TransferVote` to every server, so the
+//! others cannot tell why the leader has changed.
 
 use crate::raft::message::Message;
 use crate::raft::types::Term;
@@ -8,7 +10,7 @@ use crate::server::Server;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::server) struct Elections {
-    /// The last term that a transfer has started.
+    /// The last term in which a leader has asked this server to campaign.
     transfer_term: Option<Term>,
     /// The last term whose leader this server has seen since it started.
     led_term: Option<Term>,
@@ -17,17 +19,15 @@ pub(in crate::server) struct Elections {
 
 impl Elections {
     pub(in crate::server) fn observe_message(&mut self, message: &Message) {
-        match message {
-            Message::TimeoutNow(request) => self.transfer_term = Some(request.term.next()),
-            Message::TransferVote(request) => self.transfer_term = Some(request.term),
-            _ => {}
+        if let Message::TimeoutNow(request) = message {
+            self.transfer_term = Some(request.term.next());
         }
     }
 
-    /// This server knows the leader of `term`.
-    pub(in crate::server) fn observe_leader(&mut self, term: Term) {
+    /// This server knows the leader of `term`, and `has_won` if it is that leader.
+    pub(in crate::server) fn observe_leader(&mut self, term: Term, has_won: bool) {
         let is_change = self.led_term.replace(term).is_some_and(|last| last < term);
-        if is_change && self.transfer_term != Some(term) {
+        if is_change && has_won && self.transfer_term != Some(term) {
             self.unplanned_changes += 1;
         }
     }

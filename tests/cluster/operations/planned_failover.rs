@@ -148,5 +148,6 @@ fn only_a_change_without_a_transfer_counts_as_unplanned() {
     assert_eq!([1, 2, 3].map(unplanned), before);
     cluster.kill(new);
     assert_eq!(cluster.client(old).retry("SET a 2"), "+OK");
-    assert!(unplanned(old) > before[old - 1]);
+    let mut survivors = (1..=3).filter(|id| *id != new);
+    assert!(survivors.any(|id| unplanned(id) > before[id - 1]));
 }

@@ -75,13 +75,9 @@ tests:
   - name: RaftServerFrequentElections
     interval: 1m
     input_series:
-      - {series: 'raft_server_unplanned_leader_changes_total{instance="bad"}', values: 0+1x20}
-      - {series: 'raft_server_is_voter{instance="bad"}', values: 1+0x20}
-      - {series: 'raft_server_unplanned_leader_changes_total{instance="good1"}', values: 0+0.2x20}
+      - {series: 'raft_server_unplanned_leader_changes_total{instance="bad"}', values: 0+0.3x20}
+      - {series: 'raft_server_unplanned_leader_changes_total{instance="good1"}', values: 0+0.1x20}
       - {series: 'raft_server_leader_changes_total{instance="good1"}', values: 0+1x20}
-      - {series: 'raft_server_is_voter{instance="good1"}', values: 1+0x20}
-      - {series: 'raft_server_unplanned_leader_changes_total{instance="good2"}', values: 0+1x20}
-      - {series: 'raft_server_is_voter{instance="good2"}', values: 0+0x20}
     promql_expr_test:
       - expr: sum by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 17m

@@ -25,7 +25,7 @@ pub fn collect(node: &Node, out: &mut Scrape) {
     let changes = &measured.leader_changes;
     out.counter("elections", "Elections in which this server campaigned.", elections.load(Relaxed));
     out.counter("leader_changes", "Terms whose leader this server saw.", changes.load(Relaxed));
-    let help = "Changes of the leader that no leadership transfer has caused.";
+    let help = "Times that this server has replaced a leader without a leadership transfer.";
     let unplanned = node.server.read(Server::unplanned_leader_changes);
     out.counter("unplanned_leader_changes", help, unplanned);
     let help = "Batches of reads that this server has confirmed by its lease.";
