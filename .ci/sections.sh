@@ -147,7 +147,8 @@ run_external_browser() {
 
 # ---- soak ----
 
-run_mutants() { cargo test --features lab --test lab -- --nocapture; }
+# A search for a new seed takes a quarter of the time in this build.
+run_mutants() { optimized_tests --features lab --test lab -- --nocapture; }
 
 sim_seeds=${SIM_SEEDS:-1500}
 simulate() { RAFT_TEST_WIDE=1 SIM_SEEDS=$sim_seeds optimized_tests --test sim -- "$@"; }

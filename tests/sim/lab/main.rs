@@ -2,7 +2,7 @@
 //! names. Without the mutant, the same seed must pass.
 //!
 //! `tests/data/lab_seeds.txt` is a cache. If a seed no longer catches its mutant, the test searches
-//! for another seed and stores it.
+//! for another seed and stores it at once, so that an interrupted run need not search again.
 
 mod replays;
 
@@ -76,31 +76,40 @@ fn pinned() -> BTreeMap<String, u64> {
     text.lines().map(pin).collect()
 }
 
+/// Writes the seeds of today's mutants, in their order.
+fn store(seeds: &BTreeMap<String, u64>) {
+    let names = Rule::all().map(|rule| rule.lesson().name);
+    let lines = names.filter_map(|name| Some(format!("{name} {}\n", seeds.get(name)?)));
+    std::fs::write(file(), lines.collect::<String>()).expect("the repository can be written");
+}
+
 /// This also proves that each of the simulator's checkers can fail.
 #[test]
 fn every_mutant_is_detected() {
-    let pinned = pinned();
-    let pin = |rule: Rule| pinned.get(rule.lesson().name).copied();
-    let found = in_parallel(&Vec::from_iter(Rule::all()), |rule| catching_seed(rule, pin(rule)));
+    let pinned = Mutex::new(pinned());
+    let found = in_parallel(&Vec::from_iter(Rule::all()), |rule| {
+        let name = rule.lesson().name;
+        let pin = pinned.lock().get(name).copied();
+        let seed = catching_seed(rule, pin)?;
+        if pin != Some(seed) {
+            println!("{name}: stores seed {seed} in {}", file().display());
+            let mut pinned = pinned.lock();
+            pinned.insert(name.to_owned(), seed);
+            store(&pinned);
+        }
+        Some(seed)
+    });
     let seeds = Vec::from_iter(BTreeSet::from_iter(found.values().flatten().copied()));
     for (seed, result) in in_parallel(&seeds, |seed| run_seed(&options(seed, 1), seed).1) {
         assert_eq!(result, Ok(()), "seed {seed} fails without a mutant");
     }
 
-    let mut lines = String::new();
-    let mut missed = Vec::new();
-    let mut changed = 0;
-    for (rule, seed) in found {
-        changed += usize::from(seed != pin(rule));
-        match seed {
-            Some(seed) => lines += &format!("{} {seed}\n", rule.lesson().name),
-            None => missed.push(rule.lesson().name),
-        }
+    let pinned = pinned.into_inner();
+    if pinned.len() > Rule::all().len() {
+        store(&pinned); // a mutant has been deleted
     }
-    println!("{changed} of {} seeds have changed in {}", Rule::all().len(), file().display());
-    if changed > 0 || pinned.len() != Rule::all().len() {
-        std::fs::write(file(), lines).expect("the repository can be written");
-    }
+    let missed = found.iter().filter(|(_, seed)| seed.is_none());
+    let missed = Vec::from_iter(missed.map(|(rule, _)| rule.lesson().name));
     assert!(missed.is_empty(), "none of {SEEDS_MAX} seeds detects {missed:?}");
 }
 
