@@ -180,8 +180,12 @@ test("without the page's server, the problems cover nothing, and a lesson opens"
   cluster.kill(1);
   await page.locator('.problems-count').click();
   const list = page.getByRole('list', { name: 'Problems' });
-  const { y, height } = await list.boundingBox();
-  assert.ok(y + height <= (await page.locator('.board').boundingBox()).y);
+  await list.getByText('peer-unreachable').first().waitFor();
+  // The list changes its height as reports arrive, so both edges are read in the same frame.
+  const gap = await list.evaluate((it) =>
+    document.querySelector('.view-cluster .board').getBoundingClientRect().top -
+      it.getBoundingClientRect().bottom);
+  assert.ok(gap >= 0, `the list covers ${-gap} pixels of the board`);
   await page.keyboard.press('Escape');
   await list.waitFor({ state: 'hidden' });
   await open('membership', 2);
