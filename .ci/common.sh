@@ -97,6 +97,9 @@ has_changed() { # has_changed SECTION COMMIT
         course-exercises) paths=(src/{raft,mini,lab} tests/{course,raft,core}) ;;
         course-scratch | speed-grader) paths=(src/lab/course tests/course/scratch) ;;
         deployment) paths=(README.md src/{cli,docs/operate} tests/external/docker) ;;
+        upgrade | released | runbooks | jobs | clients | laptop-clients)
+            paths=(. ':!.ci' ':!src/'{sim,lab,mini} ':!tests/'{sim,course,external/browser}
+                ':!tests/data/lab_seeds.txt') ;;
         old-builds) paths=(tests/data/releases.txt) ;;
         *) paths=(.) ;;
     esac
