@@ -39,6 +39,7 @@ pub(crate) mod stream {
     pub(crate) const COMPACTION: u64 = 42;
     pub(crate) const MEMORY: u64 = 43;
     pub(crate) const REDELIVERY: u64 = 44;
+    pub(crate) const UPGRADE_INTERRUPTION: u64 = 45;
 
     // One stream per feature: add its number.
     pub(crate) const FEATURES: u64 = 1_000;

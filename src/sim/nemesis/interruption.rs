@@ -1,4 +1,5 @@
-//! Interrupts membership changes, so that they stay uncommitted and are then replaced (S79, S80).
+//! Interrupts changes of the membership (S79, S80) or of the cluster version, so that they stay
+//! uncommitted and are then replaced.
 //!
 //! A change normally commits within one round trip, which random faults rarely hit. Here the leader
 //! is partitioned into a minority in the step in which it appends the change. While the majority
@@ -6,7 +7,7 @@
 //! heals, the change is removed by AppendEntries or, if the majority has compacted its log, by
 //! InstallSnapshot.
 
-use super::fault::links_between;
+use super::fault::{Links, links_between};
 use super::{CrashKind, Fault, FaultKind, Kinds};
 use crate::raft::quorum::Membership;
 use crate::sim::base::{HostId, HostSet, Micros, PerTenThousand, Random, all_hosts, host_of};
@@ -14,9 +15,11 @@ use crate::sim::base::{HostId, HostSet, Micros, PerTenThousand, Random, all_host
 /// The probability, per tick of an interruption, that a chosen server takes a snapshot.
 const SNAPSHOT_RATE: PerTenThousand = 2_500;
 
-/// The interruption of one membership change.
+/// The interruption of one change.
 #[derive(Debug)]
 pub(crate) struct Interruption {
+    /// The links between the leader's minority and the other servers.
+    pub(crate) blocked: Links,
     /// The partition, and perhaps a crash.
     pub(crate) faults: Vec<Fault>,
     /// The servers that take snapshots until `ends_at`.
@@ -25,7 +28,7 @@ pub(crate) struct Interruption {
     ends_at: Micros,
 }
 
-/// A membership change that a leader has appended and not yet sent.
+/// A change that a leader has appended, and that no other server has yet.
 #[derive(Debug)]
 pub(crate) struct PendingChange<'a> {
     pub(crate) leader: HostId,
@@ -66,7 +69,7 @@ impl Interruption {
             });
         }
         let snapshotting = random.pick(&[all, all, minority, !minority]);
-        Some(Interruption { faults, snapshotting, ends_at })
+        Some(Interruption { blocked, faults, snapshotting, ends_at })
     }
 
     pub(crate) fn is_over(&self, now: Micros) -> bool {

@@ -8,8 +8,8 @@
 //! of the paper (Figure 8) consist of exactly such crashes. So the world reports what each server
 //! has just done (`moment`). Some scheduled faults wait for a leader to reach a [`Trigger`], and
 //! every kind of event has strikes that wait for it (`strike`, `effect`). Further faults are drawn
-//! when a leader appends a membership change (`interruption`). Most faults hold back while a
-//! cluster that has stopped committing recovers (`respite`).
+//! when a leader appends a change of the membership or of the cluster version (`interruption`).
+//! Most faults hold back while a cluster that has stopped committing recovers (`respite`).
 //!
 //! Invariant: no fault loses synced data, unless it loses the whole disk (`wipes`). No protocol is
 //! safe on a disk that lies about `fsync`.
@@ -49,7 +49,7 @@ pub(super) struct Nemesis {
     pub(super) stopped: bool,
     /// The minority outage in progress, if any.
     pub(super) outage: Option<Outage>,
-    /// The interruption of a membership change that is in progress, if any.
+    /// The interruption of a change that is in progress, if any.
     pub(super) interruption: Option<Interruption>,
     /// Faults that wait for their trigger, by position in the schedule, oldest first.
     armed: Vec<(Trigger, u16)>,

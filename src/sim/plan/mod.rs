@@ -58,6 +58,8 @@ pub struct Plan {
     pub operator: PerTenThousand,
     /// The initial membership, and how often it changes.
     pub members: MembershipPlan,
+    /// The kinds of fault with which the entry that upgrades the cluster is interrupted, if it is.
+    pub upgrade_interruption: Option<Kinds>,
     /// The fault schedule, ordered by start time.
     pub faults: Vec<Fault>,
     /// A minority outage that continues into the recovery phase.
@@ -108,6 +110,8 @@ impl Scenario {
                 MembershipPlan::draw(&mut random, servers, kinds, allowed)
             }
         };
+        let is_upgrade_interrupted =
+            allowed.partitions && Random::stream(seed, stream::UPGRADE_INTERRUPTION).chance(6_000);
         let mut plan = Plan {
             seed,
             servers,
@@ -122,6 +126,7 @@ impl Scenario {
             socket_max,
             snapshot_max: Random::stream(seed, stream::SNAPSHOT_TIME).pick(&[10, 3_000, 200_000]),
             operator: if kinds == Kinds::NONE { 0 } else { operator },
+            upgrade_interruption: is_upgrade_interrupted.then_some(allowed),
             faults,
             absence: Outage::draw(seed, servers, kinds).filter(|_| members.is_fixed()),
             members,

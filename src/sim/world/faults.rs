@@ -151,7 +151,7 @@ impl World {
         if changes_members {
             members.change_at_random(server, servers, &mut self.random);
         }
-        self.interrupt_membership_change(host);
+        self.interrupt_after_tick(host);
         let Some(request) = AdminRequest::draw(&mut self.random, self.plan.operator, servers)
         else {
             return;

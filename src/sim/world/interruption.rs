@@ -1,15 +1,14 @@
-//! Applies the fault injector's interruptions of membership changes.
+//! Applies the fault injector's interruptions of membership changes and of upgrades.
 
 use super::World;
 use crate::raft::Raft;
 use crate::sim::base::{HostId, TICK};
-use crate::sim::nemesis::{Interruption, PendingChange};
+use crate::sim::nemesis::{Interruption, Kinds, Links, PendingChange};
 
 impl World {
-    /// Starts or continues an interruption. `host` has just ticked and received the operator's
-    /// commands, so it has not yet sent a change that either of them caused.
-    pub(super) fn interrupt_membership_change(&mut self, host: HostId) {
-        let Some(kinds) = self.plan.members.interruptions() else { return };
+    /// Continues an interruption, or interrupts a membership change. `host` has just ticked and
+    /// received the operator's commands, so it has not yet sent a change that either has caused.
+    pub(super) fn interrupt_after_tick(&mut self, host: HostId) {
         let server = &mut self.hosts[usize::from(host)].running().server;
         self.nemesis.interruption.take_if(|it| it.is_over(self.now));
         if let Some(interruption) = &self.nemesis.interruption {
@@ -19,21 +18,44 @@ impl World {
             return;
         }
         let raft = server.raft();
-        if !raft.is_leader() || !has_uncommitted_change(raft) {
-            return;
+        if let Some(kinds) = self.plan.members.interruptions()
+            && raft.is_leader()
+            && has_uncommitted_change(raft)
+        {
+            self.start_interruption(host, kinds);
         }
+    }
+
+    /// `leader` has appended an entry that raises the cluster version, in the step that just ended.
+    /// Strikes seldom reach an upgrade, because the raise at the start of a run uses them up.
+    pub(super) fn interrupt_upgrade(&mut self, leader: HostId) {
+        if let Some(kinds) = self.plan.upgrade_interruption
+            && !self.nemesis.stopped
+            && self.nemesis.interruption.is_none()
+            && self.is_upgrading(leader)
+            && let Some(blocked) = self.start_interruption(leader, kinds)
+        {
+            self.plan.upgrade_interruption = None;
+            // The entry may have left in the same step.
+            self.drop_in_flight(blocked);
+        }
+    }
+
+    /// Returns the links that the interruption blocks, if one is possible.
+    fn start_interruption(&mut self, leader: HostId, kinds: Kinds) -> Option<Links> {
+        let raft = self.hosts[usize::from(leader)].running().server.raft();
         let change = PendingChange {
-            leader: host,
+            leader,
             previous: raft.log().membership_at(raft.commit_index()),
             servers: self.plan.servers,
             now: self.now,
             election_timeout: u64::from(self.plan.raft.election_max_ticks) * TICK,
         };
-        let Some(interruption) = Interruption::draw(&mut self.random, &change, kinds) else {
-            return;
-        };
+        let interruption = Interruption::draw(&mut self.random, &change, kinds)?;
+        let blocked = interruption.blocked;
         interruption.faults.iter().for_each(|fault| self.add_to_schedule(*fault));
         self.nemesis.interruption = Some(interruption);
+        Some(blocked)
     }
 }
 

@@ -119,6 +119,15 @@ impl World {
         hosts.fold(0, |set, host| set | 1 << host)
     }
 
+    /// Whether `host` leads a cluster that serves at the old version, and has raised that version.
+    pub(super) fn is_upgrading(&self, host: HostId) -> bool {
+        self.host(host).process.as_ref().is_some_and(|Process { server, .. }| {
+            server.raft().is_leader()
+                && server.cluster().version() == OLD
+                && server.required_version() > OLD
+        })
+    }
+
     /// Each end of a new connection learns what the other supports.
     pub(super) fn exchange_versions(&mut self, one: HostId, other: HostId) {
         for (host, peer) in [(one, other), (other, one)] {

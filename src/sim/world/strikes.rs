@@ -3,7 +3,7 @@
 use super::moments::Occurrence;
 use super::{World, progress};
 use crate::sim::base::{CheckResult, HostId, TICK, hosts_in, id_of};
-use crate::sim::nemesis::{Effect, Links, Scene, Strike};
+use crate::sim::nemesis::{Effect, Links, Moment, Scene, Stage, Strike, Subject};
 
 impl World {
     /// Ends a step. An effect may cause further events, which are handled too.
@@ -15,6 +15,9 @@ impl World {
             let Occurrence { moment, host, .. } = occurrence;
             if let Some(trigger) = moment.trigger() {
                 self.on_trigger(host, trigger);
+            }
+            if moment == Moment::Entry(Stage::Appended, Subject::Version) {
+                self.interrupt_upgrade(host);
             }
             let strike = self.nemesis.fire_strike(moment, self.stats.steps);
             self.coverage.count(moment, strike.is_some());
@@ -52,10 +55,7 @@ impl World {
         }
         match effect {
             Effect::Fault(fault) => self.add_to_schedule(fault),
-            Effect::Drop(links) if self.plan.network.ordered => {
-                pairs(links).for_each(|(from, to)| self.break_connection(from, to));
-            }
-            Effect::Drop(links) => pairs(links).for_each(|it| self.network.lose_in_flight(it)),
+            Effect::Drop(links) => self.drop_in_flight(links),
             Effect::Delay(links, until) if !self.plan.network.ordered => {
                 pairs(links).for_each(|it| self.network.delay_in_flight(it, until));
             }
@@ -76,6 +76,17 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Loses the messages that are on these links. An ordered connection breaks with them.
+    pub(super) fn drop_in_flight(&mut self, links: Links) {
+        for (from, to) in pairs(links) {
+            if self.plan.network.ordered {
+                self.break_connection(from, to);
+            } else {
+                self.network.lose_in_flight((from, to));
+            }
+        }
     }
 
     /// Gives `host` an admin command, if it can take one.
