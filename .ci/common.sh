@@ -46,6 +46,8 @@ soak runbooks           2  the commands of the manual, on hosts made of namespac
 soak deployment        13  the Docker commands of the manual (needs a Docker engine and Compose 2)
 soak course-exercises  15  the exercises, and their grader against every mutant of their functions
 soak course-scratch    60  the grader of scratch against every design and mistake
+soak course-by-entry   80  the same with every batch size, for a leader that backs up by one entry
+soak course-by-term    80  and for one that backs up by a term
 soak package           10  installs the output of cargo package, and uses it in an empty directory
 soak redis-suite       12  the tests of Redis against a cluster, and our client suite against Redis
 soak redis-seeds        1  many seeds of the comparison with Redis
@@ -95,7 +97,7 @@ has_changed() { # has_changed SECTION COMMIT
             paths=("${server[@]}" src/cli tests/cluster) ;;
         redis-*) paths=(src/{kv,protocol,node} tests/{clients,external/redis}) ;;
         course-exercises) paths=(src/{raft,mini,lab} tests/{course,raft,core}) ;;
-        course-scratch | speed-grader) paths=(src/lab/course tests/course/scratch) ;;
+        course-* | speed-grader) paths=(src/lab/course tests/course/scratch) ;;
         deployment) paths=(README.md src/{cli,docs/operate} tests/external/docker) ;;
         upgrade | released | runbooks | jobs | clients | laptop-clients)
             paths=(. ':!.ci' ':!src/'{sim,lab,mini} ':!tests/'{sim,course,external/browser}

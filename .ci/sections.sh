@@ -295,6 +295,15 @@ run_course_scratch() {
     python3 -B tests/course/scratch/run.py Soak
 }
 
+# Each grades about 350 programs. They are two sections, so that an interruption loses less.
+grade_batches() {
+    use_test_build
+    python3 -B tests/course/scratch/run.py "Batches.test_backing_up_$1"
+}
+
+run_course_by_entry() { grade_batches by_entry; }
+run_course_by_term() { grade_batches by_term; }
+
 run_package() {
     local directory=$target/package version
     version=$(cargo pkgid | sed 's/.*[@#]//')

@@ -1,11 +1,10 @@
 """Tests the exercise `scratch` with Python programs. Build first, or set RAFT_CLUSTER_BINARY.
 
-The argument `Quick`, `Soak` or `Speed` selects one class of tests. The last two take several
-minutes, and `Speed` needs a release build and an idle machine.
+The argument `Quick`, `Soak`, `Batches` or `Speed` selects one class of tests. `Soak` and `Batches`
+take hours on two cores, and `Speed` needs a release build and an idle machine.
 """
 
 import contextlib
-import itertools
 import json
 import os
 import random
@@ -316,8 +315,18 @@ class Soak(Exercise):
                 if (style, name) not in HARMLESS:
                     self.check_mistake(style, name)
 
-    def test_the_verdict_does_not_depend_on_the_batch_or_on_backing_up(self):
-        for batch, by_term in itertools.product(BATCHES, (False, True)):
+
+class Batches(Exercise):
+    """The verdict depends neither on the size of a batch nor on how the leader backs up."""
+
+    def test_backing_up_by_entry(self):
+        self.check_every_batch(by_term=False)
+
+    def test_backing_up_by_term(self):
+        self.check_every_batch(by_term=True)
+
+    def check_every_batch(self, by_term):
+        for batch in BATCHES:
             edits = constants(batch, by_term)
             with self.subTest(batch=batch, by_term=by_term):
                 self.assertEqual(self.scores(0, edits, "--all")["score"], 6)
