@@ -34,6 +34,10 @@ const SPARE_BELOW_BYTES: u64 = 30 * MIB;
 
 const BYTES_PER_TICK: usize = 256 * 1024;
 
+/// A simulated batch can take no time at all, and a real one cannot. This much fragmentation stands
+/// for overwriting more than 3 GB in a second.
+const FRAGMENTED_BYTES_PER_TICK_MAX: u64 = 4 * MIB;
+
 type Bulk = Arc<Mutex<BulkClient>>;
 
 #[derive(Debug, Default)]
@@ -45,6 +49,7 @@ pub(super) struct MemoryModel {
     pub(super) has_second_state: bool,
     view_bytes: u64,
     fragmented_bytes: u64,
+    fragmented_at_tick_bytes: u64,
     clients: Vec<(ClientId, Bulk)>,
     /// What the last check has seen, and when memory was last not spare.
     applied_index: u64,
@@ -93,6 +98,8 @@ impl World {
         if self.with_node(host, |node| node.is_defragmentation_due(uncounted_bytes, store_bytes)) {
             self.process(host).memory.fragmented_bytes = 0;
         }
+        let model = &mut self.process(host).memory;
+        model.fragmented_at_tick_bytes = model.fragmented_bytes;
         for (id, client) in self.process(host).memory.clients.clone() {
             if client.lock().run(now, BYTES_PER_TICK) {
                 self.report_socket(host, id);
@@ -131,11 +138,12 @@ impl World {
             return self.check_memory(host, 0).map(|()| false);
         }
         self.check_memory(host, entry_bytes)?;
-        let MemoryModel { random, store_bytes, view_bytes, fragmented_bytes, .. } =
-            &mut self.process(host).memory;
+        let model = &mut self.process(host).memory;
+        let fragmented_bytes_max = model.fragmented_at_tick_bytes + FRAGMENTED_BYTES_PER_TICK_MAX;
+        let MemoryModel { random, store_bytes, view_bytes, fragmented_bytes, .. } = model;
         let overwritten_bytes = random.as_mut().map_or(0, |it| it.below(2 * MIB)).min(*store_bytes);
         *view_bytes = (*view_bytes + u64::from(has_view) * overwritten_bytes).min(*store_bytes);
-        *fragmented_bytes += overwritten_bytes / 8;
+        *fragmented_bytes = (*fragmented_bytes + overwritten_bytes / 8).min(fragmented_bytes_max);
         Ok(true)
     }
 
