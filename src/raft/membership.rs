@@ -45,6 +45,8 @@ pub struct Learner {
     /// The leader's last index at the start of this round.
     target_index: Index,
     round_ticks: u32,
+    /// It must not become a voter yet, even if it has caught up.
+    is_held: bool,
 }
 
 /// Samples of the commit index, taken once per election timeout, for `keeps_up`.
@@ -84,8 +86,8 @@ impl Raft {
         }
         let Role::Leader(leader) = &mut self.role else { unreachable!("checked above") };
         leader.read_replicas.remove(&server); // ext::read_replicas
-        leader.learner =
-            Some(Learner { server, target_index: self.log.last_index(), round_ticks: 0 });
+        let target_index = self.log.last_index();
+        leader.learner = Some(Learner { server, target_index, round_ticks: 0, is_held: false });
         self.replicate_to(server);
         self.record(Event::Joins { server });
         Ok(())
@@ -132,6 +134,15 @@ impl Raft {
         leader.learner.as_ref().map(|learner| learner.server)
     }
 
+    /// Keeps the learner from becoming a voter, or ends that. It goes on catching up meanwhile.
+    pub fn hold_learner(&mut self, is_held: bool) {
+        if let Role::Leader(leader) = &mut self.role
+            && let Some(learner) = &mut leader.learner
+        {
+            learner.is_held = is_held;
+        }
+    }
+
     /// Whether this server is waiting to be added and has no entries yet. It must not vote: if it
     /// replaces a lost server with the same id, that server may already have voted in this term.
     pub(super) fn is_empty_learner(&self) -> bool {
@@ -154,8 +165,10 @@ impl Raft {
             return;
         }
         let is_caught_up = learner.round_ticks <= self.options.election_min_ticks;
-        *learner = Learner { server, target_index: self.log.last_index(), round_ticks: 0 };
+        learner.target_index = self.log.last_index();
+        learner.round_ticks = 0;
         if is_caught_up
+            && !learner.is_held
             && self.change_membership(self.log.membership().with(server)).is_ok()
             && let Role::Leader(leader) = &mut self.role
         {

@@ -53,6 +53,7 @@ impl Server {
         self.advance_clock(now_ms);
         let last_timestamp = self.raft.last_timestamp();
         self.versions.observe_commit(self.raft.log(), self.raft.commit_index()); // ext::upgrade
+        self.hold_unrecorded_learner(); // ext::budget
         self.raft.tick();
         if self.raft.last_timestamp() < last_timestamp {
             self.clock.observe_discard(self.raft.last_timestamp()); // the disk is full

@@ -16,8 +16,11 @@
 //! Invariants:
 //!
 //! - A leader appends no write before its log has a record of every report that it has received.
-//!   Only a founder of the cluster can vote without one, and only until it first answers. It does
-//!   not count until then, or a cluster that starts with a majority would refuse large requests.
+//! - A learner becomes a voter only after its record. So only a founder of the cluster can vote
+//!   without one, and only until it first answers. It does not count until then, or a cluster that
+//!   starts with a majority would refuse large requests.
+//! - Each new set of records is built on the last one in the log. If that is in a snapshot which
+//!   the leader has yet to load, the records and all writes wait.
 //! - Only a later incarnation replaces a record, so a delayed report changes nothing. Each start
 //!   of a server changes its record at most once.
 //!
@@ -30,7 +33,7 @@ use super::upgrade::last_control;
 use crate::kv::budget::{EntryBudget, MemberBudget, MemberBudgets, StateLimits};
 use crate::kv::cluster::Control;
 use crate::raft::Refused;
-use crate::raft::types::{ServerId, Term};
+use crate::raft::types::{Index, ServerId, Term};
 use crate::server::Server;
 use crate::server::gateway::message::{MessageBatch, PeerMessage};
 
@@ -38,6 +41,8 @@ use crate::server::gateway::message::{MessageBatch, PeerMessage};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::server) struct BudgetReports {
     own: Option<MemberBudget>,
+    /// The base of the log at the start. The state machine has started with all entries up to it.
+    base_at_start: Index,
     /// The applied record of this server is missing, or has another budget.
     pub(in crate::server) is_unrecorded: bool,
     /// A lower limit on the store, while this server or a voter is out of memory.
@@ -54,6 +59,7 @@ impl Server {
     /// call this when they start, or none does and entries get the default budget.
     pub(crate) fn set_own_budget(&mut self, budget: EntryBudget) {
         self.budgets.own = Some(MemberBudget::new(self.gateway.incarnation(), budget));
+        self.budgets.base_at_start = self.raft.log().base().index;
         self.is_upkeep_due = true;
         self.compare_own_budget();
     }
@@ -125,11 +131,40 @@ impl Server {
     }
 
     pub(in crate::server) fn propose_budgets_if_due(&mut self) -> Result<(), Refused> {
+        if self.awaits_budget_records() {
+            let entries = self.raft.log().base().index.0 - self.executed_index().0;
+            return Err(Refused::TooMuchUnapplied { entries });
+        }
         if let Some(budgets) = self.budgets_due() {
             let entry = self.propose_control(&Control::recording(budgets.clone()))?;
             self.budgets.logged = Some((entry.term, Some(budgets)));
         }
         Ok(())
+    }
+
+    /// Must run before the core's tick, which promotes the learner. Its record may have been put
+    /// off. Or it was a member before, and reports only when it has applied the end of that record.
+    pub(in crate::server) fn hold_unrecorded_learner(&mut self) {
+        let Some(learner) = self.raft.learner() else { return };
+        let is_recorded = self.last_budget_records().is_some_and(|it| it.get(learner.0).is_some());
+        self.raft.hold_learner(self.budgets.own.is_some() && !is_recorded);
+    }
+
+    /// Whether this server leads, and must load a snapshot to know the last records.
+    pub(super) fn awaits_budget_records(&self) -> bool {
+        self.budgets.own.is_some() && self.raft.is_leader() && self.last_budget_records().is_none()
+    }
+
+    /// On the leader, the last records in its log, unless only an unloaded snapshot has them.
+    fn last_budget_records(&self) -> Option<&MemberBudgets> {
+        if let Some((term, Some(logged))) = &self.budgets.logged
+            && *term == self.raft.current_term()
+        {
+            return Some(logged);
+        }
+        let applied_index = self.executed_index().max(self.budgets.base_at_start);
+        let is_snapshot_loaded = applied_index >= self.raft.log().base().index;
+        is_snapshot_loaded.then(|| self.cluster.member_budgets())
     }
 
     /// On the leader, the records to append if those in its log are out of date.
@@ -138,10 +173,7 @@ impl Server {
         if !self.raft.is_leader() {
             return None;
         }
-        let logged = match &self.budgets.logged {
-            Some((term, Some(logged))) if *term == self.raft.current_term() => logged,
-            _ => self.cluster.member_budgets(),
-        };
+        let logged = self.last_budget_records()?;
         let record_of = |server: ServerId| {
             let is_own = server == self.raft.id();
             let report =

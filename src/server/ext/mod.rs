@@ -68,6 +68,7 @@ impl Server {
                 && (!self.log_has_version(self.versions.supported)
                     || self.is_index_offset_due()
                     || self.has_directory_work()
+                    || self.awaits_budget_records()
                     || self.budgets_due().is_some()
                     || self.offset_due_ms().is_some());
     }

@@ -1,12 +1,14 @@
 //! The budget of an entry and the limits on the state follow the smallest member.
 
-use super::cluster::{Cluster, Setup};
-use super::support::{ALICE, write};
+use super::cluster::{Cluster, Host, Setup};
+use super::support::{ALICE, execute, increment, write};
 use crate::kv::budget::{EntryBudget, StateLimits};
 use crate::kv::bytes::Bytes;
 use crate::kv::cluster::ClusterVersion;
 use crate::kv::request::{Command, Condition};
+use crate::raft::SnapshotWork;
 use crate::raft::types::ServerId;
+use crate::server::LocalHandoff;
 use crate::server::gateway::{Answer, Refusal, Slot};
 
 fn budget(time_ms: u32, memory_mib: u64) -> EntryBudget {
@@ -97,6 +99,82 @@ fn a_smaller_server_lowers_the_budget_before_it_votes() {
     let promoted_at = cluster.leader().raft().log().membership_index().0;
     cluster.run_until("that is applied", |it| it.machine(1).applied_index() >= promoted_at);
     assert_eq!(in_force(&mut cluster), budget(500, 20));
+}
+
+#[test]
+fn a_server_that_returns_votes_only_when_its_budget_is_recorded_again() {
+    let mut cluster = settled();
+    cluster.stalled.insert(3);
+    cluster.leader().remove_server(ServerId(3)).expect("it is a voter");
+    cluster.run_until("the budget rises", |it| in_force(it) == budget(500, 128));
+    // The leader forgets the report that the server made at its start.
+    cluster.stop(3);
+    cluster.reconnect(3);
+    cluster.leader().add_server(ServerId(3)).expect("no change is under way");
+    cluster.run(50);
+    // It has caught up, but the last record that it has applied is its old one.
+    assert_eq!(in_force(&mut cluster), budget(500, 128));
+    assert_eq!(cluster.leader().raft().learner(), Some(ServerId(3)));
+
+    cluster.stalled.clear();
+    cluster.run_until("it votes", |it| it.leader().raft().membership().contains(ServerId(3)));
+    let promoted_at = cluster.leader().raft().log().membership_index().0;
+    cluster.run_until("that is applied", |it| it.machine(1).applied_index() >= promoted_at);
+    assert_eq!(in_force(&mut cluster), budget(500, 64));
+}
+
+fn submit_write(cluster: &mut Cluster, id: u32) {
+    let slot = Slot(cluster.next_number());
+    cluster.server(id).submit_requests([(ALICE, slot, increment())]);
+    cluster.run(10);
+}
+
+#[test]
+fn a_leader_that_has_not_loaded_its_snapshot_keeps_the_records_in_it() {
+    const SNAPSHOT_BYTES: u64 = 10;
+    let mut cluster = new_cluster();
+    cluster.stalled.insert(2);
+    for (id, memory_mib) in [(1, 256), (2, 128), (3, 64)] {
+        cluster.server(id).set_own_budget(budget(1000, memory_mib));
+    }
+    cluster.run(30);
+    cluster.stop(2);
+    submit_write(&mut cluster, 1);
+    let Host { server, machine, .. } = cluster.host(1);
+    let mut handoff = LocalHandoff::default();
+    server.request_snapshot();
+    execute(server, machine, &mut handoff);
+    let (snapshot, state) = handoff.frozen.expect("a snapshot was requested");
+    server.snapshot_saved(snapshot, SNAPSHOT_BYTES);
+
+    cluster.reconnect(2);
+    cluster.run_until("it installs the snapshot", |cluster| {
+        let server = cluster.server(2);
+        match server.take_snapshot_work() {
+            Some(SnapshotWork::Store { transfer, .. }) => {
+                server.snapshot_stored(transfer, SNAPSHOT_BYTES);
+                false
+            }
+            Some(SnapshotWork::Install { transfer, snapshot }) => {
+                let membership = server.raft().membership().clone();
+                server.snapshot_installed(transfer, snapshot, membership, SNAPSHOT_BYTES)
+            }
+            None => false,
+        }
+    });
+    cluster.run(5);
+    cluster.stop(3);
+    cluster.leader().transfer_leadership(Some(ServerId(2))).expect("it is ready");
+    cluster.run_until("it leads", |it| it.leader_id() == Some(2));
+    submit_write(&mut cluster, 2);
+    assert_eq!(cluster.machine(1).cluster().entry_budget(), budget(1000, 64));
+
+    let waited_at = cluster.leader().raft().log().last_index();
+    let Host { server, machine, .. } = cluster.host(2);
+    execute(server, machine, &mut LocalHandoff { frozen: None, restored: vec![(snapshot, state)] });
+    cluster.stalled.clear();
+    assert_stays(&mut cluster, budget(1000, 64), 30);
+    assert!(cluster.leader().raft().log().last_index() > waited_at, "the write is appended now");
 }
 
 /// As in a new or restored cluster that has started without it.
