@@ -288,6 +288,8 @@ impl Poller {
             log::warn!("closing client {}: cannot poll its socket: {error}", client.address);
             client.abort();
         }
+        // The system also reports an end that precedes the registration. The simulator does not.
+        let has_unreported_end = self.poll.is_none() && client.socket.is_read_closed();
         let entry = Entry {
             client,
             next: Next::Continue,
@@ -300,6 +302,9 @@ impl Poller {
             read_ahead_at: None,
         };
         self.entries.insert(id, entry);
+        if has_unreported_end {
+            self.take_socket_event(id, true, true);
+        }
         id
     }
 
